@@ -14,21 +14,27 @@
 //! The cluster's own databases cannot be deleted either way.
 
 use ferrolite_wire::{ErrorCode, Request, Response};
+use tokio::time::Instant;
 
 use super::Connection;
 use crate::sessions::client_database::require_database;
 use crate::sessions::failure::Failure;
 use crate::sessions::import::check_droppable;
 use crate::sessions::replica_histories;
+use crate::sessions::waiting::retry_while_busy;
 
 impl Connection {
     pub(super) async fn drop_database(&mut self, name: String) -> Result<Response, Failure> {
         check_droppable(&name)?;
         self.wait_until_serving().await?;
-        require_database(&self.context.handle, &name).await?;
         let user = self.access.name().await;
-        replica_histories::end(&self.context.handle, &name).await?;
-        self.context.handle.delete_database(name, user).await?;
+        let (handle, name, user) = (&self.context.handle, &name, &user);
+        let delete = || async move {
+            require_database(handle, name).await?;
+            replica_histories::end(handle, name).await?;
+            Ok(handle.delete_database(name.clone(), user.clone()).await?)
+        };
+        retry_while_busy(Instant::now() + self.context.busy_timeout, delete).await?;
         Ok(Response::Empty)
     }
 

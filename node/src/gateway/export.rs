@@ -80,7 +80,7 @@ impl Connection {
             return Export::stale(handle, name, staleness, busy_timeout, interrupts).await;
         }
         self.wait_until_serving().await?;
-        Export::newest(&context.handle, name).await
+        Export::newest(&context.handle, name, context.busy_timeout).await
     }
 
     pub(super) async fn export(&mut self, name: String) -> Result<(), Failure> {

@@ -2,7 +2,9 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 mod change_counters;
+mod closed_engine;
 mod engine_failure;
+mod replacement;
 mod shared_reads;
 pub(super) mod slow_disk;
 mod statement_cache;

@@ -23,7 +23,7 @@ impl Replica {
             reply(answer, Err(Refusal::NotLeader { leader }.into()));
             return;
         };
-        let proposed = if self.node.registry.is_blocked(&name) || leadership.replaces(&name) {
+        let proposed = if self.node.registry.is_blocked(&name) {
             // The database would be reopened as soon as the first of the two operations finished.
             Err(ferrolite_sql::Error::Busy.into())
         } else {

@@ -117,12 +117,6 @@ impl Leadership {
         self.pending.push_back(pending);
     }
 
-    /// Whether the database `name` is about to be deleted, or to be replaced by an import.
-    pub(super) fn replaces(&self, name: &str) -> bool {
-        let ends = |what: &Proposed| matches!(what, Proposed::Import { name: of, last: true, .. } if of == name);
-        self.pending.iter().any(|pending| ends(&pending.what))
-    }
-
     /// Whether anything that was submitted for the database `name` is not yet committed and applied.
     pub(super) fn awaits(&self, name: &str) -> bool {
         let is_its = |pending: &Pending| match &pending.what {
@@ -219,7 +213,9 @@ impl Replica {
     /// Submitted transactions may still commit, so their callers keep waiting and are answered then. Only work that
     /// needs an engine to continue ends here: partly proposed large transactions.
     pub(super) fn stop_serving(&mut self) {
-        drop(self.node.registry.close_all());
+        for database in self.node.registry.close_all() {
+            database.commits.refuse_unproposed();
+        }
         self.node.drain.void_tickets();
         self.node.store.images.clear();
         if let Some(leadership) = &mut self.leadership {

@@ -48,6 +48,9 @@ impl Replica {
         };
         match proposed {
             Ok((first_index, last_index, first_part, placed)) => {
+                if let Then::Commit { number, .. } = &then {
+                    database.commits.note_proposed(*number);
+                }
                 let began = leadership.note_begun(&database.name, &then, first_index);
                 leadership.await_commit(Pending {
                     first_index,
@@ -94,15 +97,22 @@ impl Replica {
             return;
         };
         match self.raft.propose(now, vec![payload]) {
-            Ok(range) => leadership.await_commit(Pending {
-                first_index: range.first,
-                last_index: range.last,
-                what: Proposed::Import {
-                    name: database.name.clone(),
-                    last,
-                    answer: done,
-                },
-            }),
+            Ok(range) => {
+                if last {
+                    // The write lock is not enough, because a cancelled request releases it. A transaction that followed
+                    // in the log would write pages of the old database into the new one.
+                    self.node.registry.retire(&database.name);
+                }
+                leadership.await_commit(Pending {
+                    first_index: range.first,
+                    last_index: range.last,
+                    what: Proposed::Import {
+                        name: database.name.clone(),
+                        last,
+                        answer: done,
+                    },
+                });
+            }
             Err(refusal) => reply(done, Err(refusal.into())),
         }
     }
@@ -181,7 +191,7 @@ impl Replica {
                     answer,
                     last: true,
                 } => {
-                    // An engine that has the database open does not know its new pages.
+                    // The pages of the old engine are no longer needed.
                     self.node.registry.block(&name);
                     leadership.imported.push_back(Imported {
                         index: last_index,

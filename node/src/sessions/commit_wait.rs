@@ -18,6 +18,16 @@ pub(crate) struct CommitWait {
 }
 
 impl CommitWait {
+    /// The wait for a transaction that the caller has submitted. It must not include the transaction of the next writer,
+    /// whose refusal would be reported for a write that is in the log.
+    pub(super) fn of_own(number: u64) -> Self {
+        Self {
+            number,
+            changed: true,
+            confirm: false,
+        }
+    }
+
     /// Whether [`wait_for_commit`] would succeed at once. The conditions are checked in the same order.
     pub(super) fn is_met(self, handle: &Handle, database: &LiveDatabase) -> bool {
         database.commits.is_reached(self.number)

@@ -20,6 +20,7 @@ use ferrolite_sql::PageSnapshot;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use self::position::exact_copy;
 use super::client_database::{ClientDatabase, OpenOptions, require_database};
@@ -27,6 +28,7 @@ use super::failure::Failure;
 use super::interrupts::Interrupts;
 use super::snapshots;
 use super::staleness::Staleness;
+use super::waiting::retry_while_busy;
 use crate::databases::follower_reads::Attached;
 use crate::databases::live::LiveDatabase;
 use crate::environment::Workers;
@@ -67,10 +69,18 @@ pub(crate) trait PageSink {
 }
 
 impl Export {
-    /// Takes a linearizable snapshot of the database `name` on the leader.
-    pub(crate) async fn newest(handle: &Handle, name: &str) -> Result<Self, Failure> {
-        require_database(handle, name).await?;
-        let database = open_any(handle, name.to_owned()).await?;
+    /// Takes a linearizable snapshot of the database `name` on the leader. Waits at most `busy_timeout` for an import
+    /// that is replacing it.
+    pub(crate) async fn newest(
+        handle: &Handle,
+        name: &str,
+        busy_timeout: Duration,
+    ) -> Result<Self, Failure> {
+        let open = || async move {
+            require_database(handle, name).await?;
+            open_any(handle, name.to_owned()).await
+        };
+        let database = retry_while_busy(Instant::now() + busy_timeout, open).await?;
         let snapshot = snapshots::HeldSnapshot::of_copy(&database);
         let (copy, index) = exact_copy(handle, &database).await?;
         handle.confirm().await?;

@@ -16,6 +16,7 @@ mod obstacles;
 mod prepare;
 mod reserved;
 mod staging;
+mod target;
 mod upload;
 
 use std::collections::VecDeque;
@@ -27,7 +28,7 @@ use ferrolite_pager::auto_vacuum::{FreedPages, has_pointer_map, pointer_map_page
 use ferrolite_pager::format::{RawHeader, set_wal_mode};
 use ferrolite_pager::validate;
 use ferrolite_sql::convert::ConversionOptions;
-use ferrolite_sql::{NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, WriteLock, schema_cookie};
+use ferrolite_sql::{NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, WriteLock};
 use ferrolite_users::schema::REPLICAS_DATABASE;
 use ferrolite_wal::frames::PartWriter;
 use ferrolite_wire::ErrorCode;
@@ -36,13 +37,13 @@ use tokio::sync::oneshot;
 pub(crate) use self::prepare::ImportPreparation;
 pub(crate) use self::reserved::check_droppable;
 use self::staging::StagingFile;
+use self::target::Target;
 pub(crate) use self::upload::FileUpload;
 
 use super::export::run_blocking;
 use super::failure::Failure;
 use super::replica_histories;
-use super::waiting::wait_for_write_lock;
-use crate::databases::live::{LiveDatabase, OpenRefusal};
+use crate::databases::live::LiveDatabase;
 use crate::error::Error;
 use crate::replica::event::{Event, ImportPart};
 use crate::replica::handle::Handle;
@@ -128,26 +129,8 @@ impl Import {
         let bytes = u64::from(pages) * page_size * 3;
         let store = Arc::clone(&handle.store);
         run_blocking(move || store.space.check(bytes)).await??;
-        let (opener, wanted) = (handle.clone(), name.to_owned());
-        let open = move || {
-            let database = opener.open_database(&wanted)?;
-            // A database that did not exist must not remain if the import fails.
-            opener.registry.mark_maybe_blank(&wanted);
-            Ok::<_, OpenRefusal>(database)
-        };
-        let database = run_blocking(open).await??;
-        let lock = wait_for_write_lock(&database, busy_timeout).await?;
-        let observed = database.observable();
-        database.commits.wait(observed).await?;
-        let looked = Arc::clone(&database);
-        let look = move || {
-            let copy = looked.sql.copy()?;
-            let mut first_page = vec![0; usize::try_from(ours).unwrap_or(0)];
-            copy.read(1, &mut first_page)?;
-            Ok::<_, ferrolite_sql::Error>((copy.pages(), schema_cookie(&first_page)))
-        };
-        let (pages_before, cookie) = run_blocking(look).await??;
-        if !replaces && pages_before > 1 {
+        let target = Target::lock(handle, name, busy_timeout).await?;
+        if !replaces && target.pages > 1 {
             return Err(Failure::new(
                 ErrorCode::CONSTRAINT,
                 format!(
@@ -157,12 +140,12 @@ impl Import {
         }
         Ok(Self {
             handle: handle.clone(),
-            database,
+            database: target.database,
             cluster_page_size: ours,
             page_size: usize::try_from(page_size).unwrap_or(usize::MAX),
             pages,
             next_page: 1,
-            cookie: cookie.unwrap_or(0).wrapping_add(1),
+            cookie: target.cookie.unwrap_or(0).wrapping_add(1),
             schema_format: NEWEST_SCHEMA_FORMAT,
             freed: None,
             writer: None,
@@ -171,7 +154,7 @@ impl Import {
             notes: Vec::new(),
             in_flight: VecDeque::new(),
             staging: StagingFile::create(handle)?,
-            _lock: lock,
+            _lock: target.lock,
         })
     }
 

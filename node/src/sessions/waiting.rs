@@ -8,7 +8,7 @@ use ferrolite_wire::ErrorCode;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::client_database::ClientDatabase;
+use super::client_database::{ClientDatabase, REOPEN_PAUSE};
 use super::client_session::{Blocked, ExecutionMode, Grants, LockRequest};
 use super::failure::Failure;
 use super::interrupts::Interrupts;
@@ -134,6 +134,21 @@ async fn pause_until(deadline: Instant) -> Result<(), Failure> {
     }
     tokio::time::sleep(RETRY_PAUSE).await;
     Ok(())
+}
+
+/// Repeats `attempt` until `deadline` while its database is busy, because it is being replaced or deleted.
+pub(crate) async fn retry_while_busy<T, F: Future<Output = Result<T, Failure>>>(
+    deadline: Instant,
+    mut attempt: impl FnMut() -> F,
+) -> Result<T, Failure> {
+    loop {
+        match attempt().await {
+            Err(failure) if failure.code == ErrorCode::BUSY && Instant::now() < deadline => {
+                tokio::time::sleep(REOPEN_PAUSE).await;
+            }
+            outcome => return outcome,
+        }
+    }
 }
 
 /// Waits in the database's queue for the write lock, at most for `timeout`.

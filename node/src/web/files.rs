@@ -37,7 +37,7 @@ pub(super) async fn export(
 ) -> Result<(), Failure> {
     let (handle, busy_timeout) = (&context.handle, context.busy_timeout);
     let copied = match staleness(reads) {
-        None => Export::newest(handle, name).await,
+        None => Export::newest(handle, name, busy_timeout).await,
         Some(staleness) => {
             Export::stale(handle, name, staleness, busy_timeout, Arc::default()).await
         }

@@ -13,6 +13,8 @@ pub(crate) struct CommitWatermark {
     state: Mutex<State>,
     /// The watermark, kept outside the mutex so that the common check needs no lock.
     committed: AtomicU64,
+    /// The number of the last transaction that is in the leader's log. Only the replica uses it.
+    proposed: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -117,6 +119,17 @@ impl CommitWatermark {
     /// Records that transactions from `number` onward were not proposed, and never will be.
     pub(crate) fn refuse_from(&self, number: u64) {
         self.drop_waiting(|state| &mut state.refused_from, number);
+    }
+
+    /// Records that transaction `number` is in the leader's log.
+    pub(crate) fn note_proposed(&self, number: u64) {
+        self.proposed.store(number, Ordering::Relaxed);
+    }
+
+    /// Refuses the transactions that are not in the log, once the replica has closed their database. A closed engine
+    /// discards a transaction that it has counted but not yet submitted, so nothing else would end the wait for it.
+    pub(crate) fn refuse_unproposed(&self) {
+        self.refuse_from(self.proposed.load(Ordering::Relaxed) + 1);
     }
 
     fn drop_waiting(&self, bound: impl FnOnce(&mut State) -> &mut Option<u64>, number: u64) {

@@ -119,18 +119,28 @@ impl Registry {
         }
     }
 
-    /// Closes a database that is about to be deleted, and keeps it closed until it is [released](Self::release). It
+    /// Closes a database that is about to be replaced, and keeps it closed until it is [released](Self::release). It
     /// counts as open until it is [blocked](Self::block). Checkpoints thus do not advance past it, because the pages
-    /// that only its engine had are still needed if the deletion never commits.
-    pub(crate) fn condemn(&self, name: &str) {
+    /// that only its engine had are still needed if the replacement never commits.
+    pub(crate) fn retire(&self, name: &str) {
+        self.retire_with(name, LiveDatabase::close);
+    }
+
+    fn retire_with(&self, name: &str, close: fn(&LiveDatabase)) {
         let database = {
             let mut open = self.open.lock();
             open.blocked.insert(name.to_owned());
             open.databases.get(name).cloned()
         };
         if let Some(database) = database {
-            database.delete();
+            close(&database);
+            database.commits.refuse_unproposed();
         }
+    }
+
+    /// [Retires](Self::retire) a database that is about to be deleted.
+    pub(crate) fn condemn(&self, name: &str) {
+        self.retire_with(name, LiveDatabase::delete);
         // A watch that begins after this finds the database closed.
         let watched = self.open.lock().deletions.remove(name);
         if let Some(is_deleted) = watched.and_then(|watched| watched.upgrade()) {
@@ -165,6 +175,7 @@ impl Registry {
             open.suspended.insert(database.name.clone());
             drop(open);
             database.close();
+            database.commits.refuse_unproposed();
         }
         is_suspended
     }

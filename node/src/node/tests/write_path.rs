@@ -29,7 +29,7 @@ async fn launch(builder: NodeBuilder, gate: &Arc<Gate>) -> Node {
 }
 
 /// Starts a cluster of one node, and waits until it serves.
-async fn bootstrap(builder: NodeBuilder, gate: &Arc<Gate>) -> Node {
+pub(super) async fn bootstrap(builder: NodeBuilder, gate: &Arc<Gate>) -> Node {
     let node = launch(builder.bootstrap(), gate).await;
     node.until(|status| status.serves).await.unwrap();
     node

@@ -7,6 +7,7 @@ use ferrolite_sql::Settings;
 use ferrolite_users::Level;
 use ferrolite_users::schema::is_internal;
 use ferrolite_wire::ErrorCode;
+use tokio::time::Instant;
 
 use super::attachments::Attachments;
 use super::{ClientDatabase, Parked, SessionState};
@@ -20,6 +21,7 @@ use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
 use crate::sessions::statements::Statements;
+use crate::sessions::waiting::retry_while_busy;
 
 /// What an open database of a client is charged, apart from its statements and its page cache.
 const SESSION_BYTES: usize = 40 << 10;
@@ -61,7 +63,8 @@ impl ClientDatabase {
             (Some(_), _) => database.open_stale().await?,
             (None, Create::OnWrite) => database.open_without_creating().await?,
             (None, Create::OnOpen) => {
-                let session = database.create_session().await?;
+                let deadline = Instant::now() + database.busy_timeout;
+                let session = retry_while_busy(deadline, || database.create_session()).await?;
                 database = database.with(session);
             }
         }

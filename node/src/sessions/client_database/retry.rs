@@ -140,6 +140,9 @@ impl ClientDatabase {
                 match self.open_live(self.level >= Level::Write).await {
                     // The database is being closed or replaced.
                     Err(failure) if failure.code == ErrorCode::IOERR_NOT_LEADER => {}
+                    Err(failure)
+                        if failure.code == ErrorCode::BUSY && Instant::now() < attempt.deadline => {
+                    }
                     opened => {
                         self.reconnect((opened?, None)).await?;
                         continue;

@@ -15,13 +15,13 @@ pub(crate) enum Ending {
 }
 
 impl ClientSession {
-    /// Submits a transaction that the engine has committed. Blocks if it is large.
-    fn settle(&mut self) -> bool {
-        let mut submitted = false;
+    /// Submits a transaction that the engine has committed, and returns its number. Blocks if it is large.
+    fn settle(&mut self) -> Option<u64> {
+        let mut submitted = None;
         let (handle, database, user) = (&self.handle, &self.database, &self.user);
         self.sql.settle(|transaction| {
             handle.submit(database, &transaction, user.as_ref());
-            submitted = true;
+            submitted = Some(transaction.number);
         });
         submitted
     }
@@ -29,7 +29,7 @@ impl ClientSession {
     fn release_after(&mut self, control: bool) -> CommitWait {
         let hands_over = self.sql.has_write_lock() && self.database.sql.write_queue().waiting() > 0;
         let submitted = self.settle();
-        if submitted {
+        if submitted.is_some() {
             if hands_over && let Ok(runtime) = tokio::runtime::Handle::try_current() {
                 // The runtime keeps the task that was woken last for this thread. With another task in that place, the next
                 // writer starts on an idle thread, while this one encodes and sends the pages.
@@ -43,10 +43,7 @@ impl ClientSession {
         } else {
             !self.transaction.is_confirmed
         };
-        CommitWait {
-            changed: submitted,
-            ..self.observed(!submitted && confirm)()
-        }
+        submitted.map_or_else(|| self.observed(confirm)(), CommitWait::of_own)
     }
 
     /// Records that the conditions of a [`CommitWait`] have been met.

@@ -454,13 +454,14 @@ impl Runner {
     }
 
     /// Answers the writes. No outcome reaches a client before a quorum has what it depends on.
-    fn answer(&mut self, writes: Vec<Write>, verdicts: Vec<Verdict>, submitted: bool) {
-        let release = CommitWait {
+    fn answer(&mut self, writes: Vec<Write>, verdicts: Vec<Verdict>, submitted: Option<u64>) {
+        let observed = || CommitWait {
             number: self.database.observable(),
-            changed: submitted,
-            confirm: !submitted,
+            changed: false,
+            confirm: true,
         };
-        if submitted {
+        let release = submitted.map_or_else(observed, CommitWait::of_own);
+        if submitted.is_some() {
             let is_same = |(gathered, _): &mut (u64, u64)| *gathered == self.gathered;
             self.in_flight.pop_back_if(is_same);
             self.in_flight.push_back((self.gathered, release.number));

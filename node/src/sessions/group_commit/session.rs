@@ -121,18 +121,18 @@ impl GroupCommitSession {
         self.session.database().view().staged_frames() > self.thresholds.inline_frames
     }
 
-    /// Submits the transaction and releases the write lock. Returns whether there was anything to submit. The caller
+    /// Submits the transaction and releases the write lock. Returns its number if there was one. The caller
     /// drives the replica. `user` is the user of the writes, if all have the same one.
     pub(in crate::sessions) fn settle(
         &mut self,
         handle: &Handle,
         database: &Arc<LiveDatabase>,
         user: Option<&Arc<str>>,
-    ) -> bool {
-        let mut submitted = false;
+    ) -> Option<u64> {
+        let mut submitted = None;
         self.session.settle(|transaction| {
             handle.submit(database, &transaction, user);
-            submitted = true;
+            submitted = Some(transaction.number);
         });
         submitted
     }

@@ -26,6 +26,8 @@ const PAUSE_PER_REQUEST: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// How often an update checks whether this node's log has caught up with the quorum's.
 const LOG_POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// How long an update waits for an import that is replacing the database.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The content of a database at one moment. `None` if it does not exist yet.
 pub(in crate::web) type Snapshot = Option<Export>;
@@ -167,7 +169,7 @@ fn first_generation(handle: &Handle) -> Result<u32, Failure> {
 /// Also returns the log index of the snapshot.
 async fn snapshot(handle: &Handle, name: &str) -> Result<(Snapshot, Index), Failure> {
     let before = handle.status.borrow().applied;
-    match Export::newest(handle, name).await {
+    match Export::newest(handle, name, BUSY_TIMEOUT).await {
         Ok(export) => {
             let index = export.index;
             Ok((Some(export), index))

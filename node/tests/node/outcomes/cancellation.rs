@@ -3,6 +3,7 @@
 
 use std::path::Path;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ferrolite_client::driver::{Driver, Sql};
@@ -311,6 +312,15 @@ async fn small_file(db: &Client) -> Result<(ImportOptions, Vec<u8>)> {
     Ok((options, file))
 }
 
+/// Creates a database with a new name, which a cancelled request that arrives late cannot delete.
+async fn new_database(db: &Client) -> Result<String> {
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    let name = format!("new{}", COUNT.fetch_add(1, Ordering::Relaxed));
+    let new = db.with_database(&name);
+    new.execute("CREATE TABLE n(a)", ()).await?;
+    Ok(name)
+}
+
 /// Accepts a failure of the server. Whether a membership change is possible depends on the cancelled ones before it.
 fn answered<T>(result: Result<T>) -> Result<()> {
     match result {
@@ -360,9 +370,9 @@ async fn administration_transfers_and_reads_from_any_node() {
             };
             {
                 let (options, file) = small_file(db).await?;
-                db.import(&options, &*file, |_| {}).await?;
-                db.drop_database("copy").await?
+                db.import(&options, &*file, |_| {}).await?
             };
+            db.drop_database(&new_database(db).await?).await?;
             {
                 let (options, file) = small_file(db).await?;
                 db.import_with(&options, &ConversionOptions::default(), &*file, |_| {}).await?
