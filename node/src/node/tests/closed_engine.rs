@@ -77,7 +77,8 @@ async fn the_refusal_does_not_reach_the_previous_writer() {
             next.commits.refuse_from(next.observable());
         });
         drop(lock);
-        write.await.unwrap().expect(sql);
+        let written = write.await.unwrap();
+        assert!(written.is_ok(), "{sql}: {written:?}");
 
         node.handle.engine_failed(&database, "a test");
         database.closed().await;

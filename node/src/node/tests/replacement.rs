@@ -111,7 +111,8 @@ async fn requests_wait_for_the_new_file() {
         let early = tokio::time::timeout(MOMENT, &mut sent).await;
         assert!(early.is_err(), "{request}: {early:?}");
         node.handle.registry.release("main");
-        sent.await.expect(request);
+        let late = sent.await;
+        assert!(late.is_ok(), "{request}: {late:?}");
     }
 }
 
