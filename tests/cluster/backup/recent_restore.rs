@@ -59,7 +59,7 @@ async fn every_form_waits_for_the_upload() {
         .failed_with("in the future");
     run(&cluster, &format!("{into} --at-index 9999"))
         .await
-        .failed_with("the cluster's log ends at");
+        .failed_with("the backup ends");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -78,6 +78,9 @@ async fn a_backup_that_does_not_catch_up_is_refused() {
     run(&cluster, &format!("{into} --wait 1s"))
         .await
         .failed_with("nothing was changed");
+    run(&cluster, &format!("{into} --at-index 9999"))
+        .await
+        .failed_with("the cluster's log ends at");
     // Earlier states do not depend on the upload.
     for (name, target) in [
         ("a", format!("--at {covered}")),

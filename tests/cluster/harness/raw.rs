@@ -7,7 +7,9 @@ use std::os::fd::OwnedFd;
 
 use bytes::BytesMut;
 use ferrolite_client::{ErrorCode, Value};
-use ferrolite_wire::{Progress, Request, Response, Version, decode_response, take_message};
+use ferrolite_wire::{
+    Progress, Request, Response, RowsBatch, Version, decode_response, take_message,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -98,16 +100,27 @@ impl RawConnection {
         self.call(&exec(sql)).await
     }
 
-    /// Runs a query on the open database and returns the first batch of rows.
+    /// Runs a query on the open database and returns all of its rows.
     pub async fn query(&mut self, sql: &str) -> Result<Vec<Vec<Value>>, ErrorCode> {
         self.send(&query(sql)).await;
-        self.rows().await
+        let mut rows = Vec::new();
+        loop {
+            let batch = self.batch().await?;
+            rows.extend(batch.rows);
+            if !batch.more {
+                return Ok(rows);
+            }
+        }
     }
 
     /// Receives the next response as rows or an error code.
     pub async fn rows(&mut self) -> Result<Vec<Vec<Value>>, ErrorCode> {
+        Ok(self.batch().await?.rows)
+    }
+
+    async fn batch(&mut self) -> Result<RowsBatch, ErrorCode> {
         match self.next().await.unwrap() {
-            Response::Rows(batch) => Ok(batch.rows),
+            Response::Rows(batch) => Ok(batch),
             Response::Failure { code, message } => {
                 println!("{code}: {message}");
                 Err(code)
