@@ -119,8 +119,7 @@ async fn requests_wait_for_the_new_file() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_wait_ends_with_the_busy_timeout() {
     let (_directory, node, file) = start(Duration::from_millis(20), &Gate::new("none")).await;
-    let builder = Client::builder().servers([node.address()]);
-    let client = builder.retry_deadline(MOMENT).connect().await.unwrap();
+    let client = Client::connect([node.address()]).await.unwrap();
     node.handle.registry.block("main");
     for request in REQUESTS {
         let error = send(request, &client, &file).await.unwrap_err();
