@@ -1,13 +1,65 @@
-//! Corrections to `changes()` and `total_changes()` after a statement.
+//! `last_insert_rowid()`, `changes()` and `total_changes()`, and the corrections of the last two after a statement.
 //!
 //! In SQLite only INSERT, UPDATE and DELETE set these counters. The engine also sets them in CREATE INDEX, and in the
 //! statements that the session runs for its own bookkeeping.
 
+use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::error::{Error, code};
 
 use super::{Session, Statement};
 
 impl Session {
+    /// Sets the values of `last_insert_rowid()`, `changes()` and `total_changes()`, after other sessions have run
+    /// statements on this session's behalf. `rowid` is the last inserted rowid, `changes` the count of the last
+    /// statement, and `total` the count since the client connected.
+    ///
+    /// # Errors
+    /// Returns the engine's error if the rowid cannot be set.
+    pub fn restore_counters(&self, rowid: i64, changes: i64, total: i64) -> Result<(), Error> {
+        let _reader = reader::enter(&self.connection);
+        // Inserting a row is the only way to set the engine's last rowid.
+        for sql in [
+            "CREATE TEMP TABLE IF NOT EXISTS ferrolite_taken_over(rowid INTEGER PRIMARY KEY)",
+            &format!("INSERT OR REPLACE INTO temp.ferrolite_taken_over VALUES ({rowid})"),
+            "DROP TABLE temp.ferrolite_taken_over",
+        ] {
+            self.connection
+                .execute(sql)
+                .map_err(|error| self.database.explain(error))?;
+        }
+        self.client.last_rowid.show();
+        self.set_counters(changes, total);
+        Ok(())
+    }
+
+    /// Like [`restore_counters`](Self::restore_counters), for `changes()` alone, which is much quicker.
+    pub fn restore_changes(&self, changes: i64) {
+        self.connection.set_changes(changes);
+    }
+
+    pub(super) fn set_counters(&self, changes: i64, total: i64) {
+        self.connection.set_changes(changes);
+        self.client.total_changes.set(&self.connection, total);
+    }
+
+    /// Returns the rowid of the session's last successful insert.
+    #[must_use]
+    pub fn last_insert_rowid(&self) -> i64 {
+        self.client.last_rowid.get(&self.connection)
+    }
+
+    /// Returns the number of rows that all INSERT, UPDATE and DELETE statements of the session have changed.
+    #[must_use]
+    pub fn total_changes(&self) -> i64 {
+        self.client.total_changes.get(&self.connection)
+    }
+
+    /// Returns the number of rows that the last INSERT, UPDATE or DELETE changed.
+    #[must_use]
+    pub fn changes(&self) -> i64 {
+        self.connection.changes()
+    }
+
     /// Runs `act`, whose changes the client's counters must not include.
     pub(super) fn uncounted<T>(&self, act: impl FnOnce() -> T) -> T {
         let (changes, total) = (self.changes(), self.total_changes());

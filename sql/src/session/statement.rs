@@ -1,5 +1,7 @@
 //! Prepared statements: their properties, parameters and result rows.
 
+mod cascades;
+
 use std::fmt;
 use std::num::NonZero;
 use std::sync::atomic::Ordering;
@@ -17,7 +19,6 @@ use ferrolite_sql_runtime::virtual_tables::stand_in;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::{MAIN_DB_ID, QueryMode, StatementStatusCounter, TEMP_DB_ID};
 
-use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
 

@@ -1,0 +1,345 @@
+//! Running a [`Statement`] to its next row, and cleaning up after one that has failed.
+
+use ferrolite_sql_dialect::{self as dialect, ViewTriggers};
+use ferrolite_sql_functions::invalid_text;
+use ferrolite_sql_runtime::budget;
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_runtime::transaction::{self, Admitted, Nested};
+use limbo_core::{LimboError, StepResult};
+
+use super::{Session, Statement, Step};
+
+impl Session {
+    /// Runs `statement` to its next row or its end.
+    ///
+    /// # Errors
+    /// Returns [`Error::Busy`], without running anything, if the statement needs the write lock and the session does
+    /// not hold it. Otherwise returns [`Error::Interrupted`], [`Error::Closed`] or the statement's own error. After an
+    /// error the statement is reset and has changed nothing. Its transaction is either unchanged or
+    /// [aborted](Self::abort_transaction).
+    pub fn step(&self, statement: &mut Statement) -> Result<Step, Error> {
+        let needs_lock = statement.needs_write_lock();
+        if self.transaction.is_lost()
+            && self.transaction.admit(statement.inner.get_sql())? == Admitted::Done
+        {
+            return Ok(Step::Done);
+        }
+        if needs_lock && self.is_query_only() {
+            return Err(Error::statement(
+                code::READONLY,
+                "attempt to write a readonly database",
+            ));
+        }
+        if needs_lock && self.lacks_write_lock(statement) {
+            return Err(Error::Busy);
+        }
+        self.cache.wake(&self.connection);
+        self.savepoints.set_cache_pages(self.cache.pages());
+        let _current = self.enter();
+        let _text =
+            invalid_text::Scope::enter(statement.computes_stored_values() && !self.is_migrating);
+        let is_first = statement.inner.row().is_none();
+        if !self.connection.get_auto_commit() {
+            // Only the write lock preserves the snapshot from which the earlier rows were read.
+            self.transaction.allow_restart(match is_first {
+                true => self.is_restartable(),
+                false => needs_lock && self.transaction.may_restart(),
+            });
+        }
+        let advance = |statement: &mut Statement| match is_first && self.has_attachments() {
+            true => self.start_attached(statement, needs_lock),
+            false => self.step_admitted(statement, needs_lock),
+        };
+        let stepped = match advance(statement) {
+            Err(error) if is_first && needs_lock => self.retry_after_checkpoint(statement, error),
+            // The statement has taken the snapshot, and was compiled for another schema.
+            Err(_) if is_first && self.stop().is_none() && self.lacks_schema_of_snapshot() => {
+                advance(statement)
+            }
+            stepped => stepped,
+        };
+        if !matches!(stepped, Ok(Step::Row)) {
+            statement.retained = self.budget.end_run(!self.connection.get_auto_commit());
+        }
+        stepped
+    }
+
+    pub(super) fn step_admitted(
+        &self,
+        statement: &mut Statement,
+        needs_lock: bool,
+    ) -> Result<Step, Error> {
+        let is_first = statement.inner.row().is_none();
+        let was_open = self.in_transaction();
+        if is_first {
+            self.match_schema_to_snapshot(statement.kind, || self.budget.has_allowance())?;
+            budget::unstoppable(|| {
+                self.before(statement)?;
+                self.keep_last_rowid(statement)
+            })?;
+            self.begin_run(statement, was_open)?;
+        }
+        let is_query =
+            statement.kind == Kind::Query && !needs_lock && !statement.writes_temporary();
+        if is_first && let Err(error) = self.begin_table_writes(statement, is_query, was_open) {
+            return Err(budget::unstoppable(|| {
+                self.fail(statement, error, was_open)
+            }));
+        }
+        if let Some(triggers) = &statement.findings.triggers {
+            return self.uncounted(|| self.run_view_trigger_ddl(triggers, statement.kind));
+        }
+        let keeps_rowid =
+            statement.findings.corrections.keeps_rowid || statement.may_change_schema();
+        let last_rowid = keeps_rowid.then(|| self.last_insert_rowid());
+        let result = if is_query {
+            let _nested = was_open.then(|| Nested::query(&self.connection));
+            self.advance(statement)
+        } else if statement.kind == Kind::Attach {
+            self.attach_or_detach(statement)
+        } else if let Some(id) = statement.findings.attached.home
+            && statement.may_change_schema()
+        {
+            self.uncounted(|| self.change_private_schema(id, statement))
+        } else if statement.is_vacuum() {
+            self.vacuum()
+        } else if let Some((table, is_temporary)) = self.to_be_emptied(statement) {
+            self.empty_and_drop(&table, is_temporary, statement)
+        } else if let Some((table, is_temporary)) = self.to_be_counted(statement) {
+            self.count_and_drop(&table, is_temporary, statement)
+        } else if statement.may_change_schema() {
+            self.uncounted(|| self.run(statement))
+        } else {
+            self.run(statement)
+        };
+        let result = result.and_then(|step| self.confirm(statement, step, is_first));
+        if let Some(last_rowid) = last_rowid {
+            self.client.last_rowid.hide(&self.connection, last_rowid);
+        } else if statement.kind == Kind::Insert && self.connection.changes() > 0 {
+            self.client.last_rowid.show();
+        }
+        if !matches!(result, Ok(Step::Row)) {
+            budget::unstoppable(|| self.after(statement));
+        }
+        match result {
+            Ok(step) => {
+                let began = !was_open && !is_query && self.in_transaction();
+                self.transaction.ran(statement.kind, began);
+                if statement.is_transaction_control() {
+                    let sql = statement.inner.get_sql();
+                    self.transaction.controlled(statement.kind, sql, was_open);
+                }
+                if statement.kind == Kind::Rollback {
+                    self.discard_table_writes();
+                }
+                Ok(step)
+            }
+            Err(error) => Err(budget::unstoppable(|| {
+                self.fail(statement, error, was_open)
+            })),
+        }
+    }
+
+    /// Fails a step that the engine has completed although it was stopped, or has lost a savepoint.
+    fn confirm(&self, statement: &Statement, step: Step, is_first: bool) -> Result<Step, Error> {
+        if (is_first || step == Step::Done) && self.budget.is_torn() {
+            return Err(self.explain_write(LimboError::Interrupt));
+        }
+        if step == Step::Done {
+            self.tidy_savepoints(statement)?;
+        }
+        Ok(step)
+    }
+
+    /// Cleans up after `statement` has failed, and returns the error for its client.
+    fn fail(&self, statement: &mut Statement, error: Error, was_open: bool) -> Error {
+        statement.inner.reset_best_effort();
+        self.discard_unloaded_schema();
+        self.database.counters.note();
+        self.undo_remains(statement, was_open);
+        let error = match self.savepoints.check() {
+            Err(lost) if !self.connection.get_auto_commit() => {
+                self.end_in_engine();
+                self.database.explain(lost)
+            }
+            _ => error,
+        };
+        self.recover_table_writes();
+        self.count_failed(statement, &error);
+        let error = self.stop().unwrap_or(error);
+        let program = statement.inner.get_program().prepared();
+        if self.connection.get_auto_commit()
+            && (was_open || statement.may_change_schema() || transaction::counts_children(program))
+        {
+            self.complete_rollback();
+        }
+        if was_open {
+            self.keep_transaction(&error, statement.kind);
+        }
+        self.refine_error(statement.inner.get_sql(), error)
+    }
+
+    /// When the engine rolls back after an error, it keeps the count of deferred foreign key violations and the changes to the
+    /// temporary schema. Only an explicit ROLLBACK resets them.
+    pub(super) fn complete_rollback(&self) {
+        let begun = self.connection.execute("BEGIN");
+        if let Err(error) = begun.and_then(|()| self.connection.execute("ROLLBACK")) {
+            log::warn!(error:%; "a session could not be reset after a failed transaction");
+        }
+    }
+
+    /// Only the engine's last rowid shows whether an upsert has inserted, so that value must be correct beforehand.
+    fn keep_last_rowid(&self, statement: &Statement) -> Result<(), Error> {
+        let last_rowid = &self.client.last_rowid;
+        let may_update = statement.kind == Kind::Insert && statement.marks.conflict;
+        if !may_update || statement.findings.corrections.keeps_rowid || !last_rowid.is_hidden() {
+            return Ok(());
+        }
+        let rowid = self.last_insert_rowid();
+        self.restore_counters(rowid, self.changes(), self.total_changes())
+    }
+
+    fn run_view_trigger_ddl(&self, triggers: &ViewTriggers, kind: Kind) -> Result<Step, Error> {
+        let was_open = self.in_transaction();
+        let run_view_trigger_ddl = || {
+            if !was_open {
+                transaction::begin(&self.connection, "BEGIN IMMEDIATE")?;
+            }
+            ferrolite_sql_dialect::ddl::instead_of::run(triggers, &self.client)?;
+            if !was_open {
+                self.connection.execute("COMMIT")?;
+            }
+            Ok(())
+        };
+        match run_view_trigger_ddl() {
+            Ok(()) => {
+                self.transaction.ran(kind, false);
+                Ok(Step::Done)
+            }
+            Err(error) => {
+                let error = self.explain_write(error);
+                if was_open {
+                    self.keep_transaction(&error, kind);
+                } else {
+                    self.end_in_engine();
+                }
+                Err(error)
+            }
+        }
+    }
+
+    pub(super) fn run(&self, statement: &mut Statement) -> Result<Step, Error> {
+        if statement.kind == Kind::Commit {
+            // All sessions receive the committed schema.
+            dialect::after_change(&self.client)?;
+            return self.commit(statement);
+        }
+        if statement.kind == Kind::Control && self.transaction.commits(statement.inner.get_sql()) {
+            self.check_pending_keys()?;
+        }
+        if let Some(step) = self.continue_schema_changes(statement)? {
+            return Ok(step);
+        }
+        if statement.findings.definition.is_some() {
+            return self.change_schema(statement);
+        }
+        let has_returned_rows = statement.inner.row().is_some();
+        let step = match self.run_self_referencing(statement)? {
+            Some(step) => step,
+            None => match self.advance_client(statement) {
+                Err(error) if !has_returned_rows => self.retry_failed(statement, error)?,
+                stepped => stepped?,
+            },
+        };
+        if step == Step::Done {
+            // The statement may be committed already.
+            budget::unstoppable(|| self.update_sequences(statement))?;
+        } else if !has_returned_rows && self.connection.get_auto_commit() {
+            self.prepare_reset()?;
+        }
+        // With deferred actions, all orphans are recorded. Otherwise the recorded keys may now be incomplete.
+        if statement.findings.has_deferred_actions
+            && (statement.writes_temporary()
+                || !dialect::has_deferred_actions(&self.connection.current_schema()))
+        {
+            self.client.pending_keys.mark_incomplete();
+        }
+        Ok(step)
+    }
+
+    fn advance_client(&self, statement: &mut Statement) -> Result<Step, Error> {
+        match statement.kind {
+            Kind::Control => self.control_savepoint(statement),
+            _ => self.advance_atomically(statement),
+        }
+    }
+
+    fn update_sequences(&self, statement: &mut Statement) -> Result<(), Error> {
+        let changes = &self.database.counters;
+        let undoes = matches!(statement.kind, Kind::Rollback | Kind::Control);
+        if undoes || statement.findings.corrections.changes_counters {
+            changes.note();
+        }
+        match &mut statement.findings.corrections.counter {
+            Some(counter) => self.uncounted(|| counter.name(&self.connection, changes)),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn advance(&self, statement: &mut Statement) -> Result<Step, Error> {
+        match statement.findings.changed {
+            Some(_) => self.advance_recording(statement),
+            None => self.advance_engine(statement),
+        }
+    }
+
+    pub(super) fn advance_engine(&self, statement: &mut Statement) -> Result<Step, Error> {
+        let error = loop {
+            match self.step_engine(statement) {
+                Ok(StepResult::Row) => return Ok(Step::Row),
+                Ok(StepResult::Done) => {
+                    self.count_table_writes(statement);
+                    return Ok(Step::Done);
+                }
+                Ok(StepResult::Interrupt) => break LimboError::Interrupt,
+                Ok(StepResult::Busy) => break LimboError::Busy,
+                Ok(StepResult::Yield) if self.needs_blocking_thread(statement) => {
+                    return Err(Error::AllowanceExceeded);
+                }
+                // Ferrolite's I/O is synchronous, so these results are only the engine's own pauses.
+                Ok(StepResult::IO | StepResult::Yield | StepResult::Sleep { .. }) => {
+                    if let Err(error) = statement.inner._io().step() {
+                        break error;
+                    }
+                }
+                Err(error) => break error,
+            }
+        };
+        let followed = self.fail_table_writes(statement, &error);
+        Err(self.explain_write(followed.err().unwrap_or(error)))
+    }
+
+    fn step_engine(&self, statement: &mut Statement) -> Result<StepResult, LimboError> {
+        if statement.inner.row().is_some() && !statement.marks.observes {
+            return statement.inner.step();
+        }
+        // The engine recompiles a statement at its start if the schema has changed.
+        dialect::step_guarded(&self.client, &mut statement.inner, &mut statement.findings)
+    }
+
+    /// The real cause of an engine error. The engine reports a stop in several ways, and a write that the view refused for its size
+    /// as a bare I/O error.
+    pub(super) fn explain_write(&self, error: LimboError) -> Error {
+        use limbo_core::CompletionError::IOError;
+        if let Some(stop) = self.stop() {
+            return stop;
+        }
+        if let LimboError::CompletionError(IOError(std::io::ErrorKind::FileTooLarge, _)) = error {
+            return Error::TransactionTooLarge {
+                limit_bytes: self.database.view().limit_bytes(),
+            };
+        }
+        self.database.explain(error)
+    }
+}
