@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use crate::{Cause, Charge, Exhausted, Purpose};
 
@@ -43,6 +43,8 @@ struct Process {
     gauge: Box<dyn Fn() -> Option<Headroom> + Send + Sync>,
     /// Memory that charges are about to allocate, and that no measurement shows yet.
     promised_bytes: AtomicU64,
+    /// A charge counts on the memory that the allocator retains, so no other may.
+    is_retained_claimed: AtomicBool,
 }
 
 impl fmt::Debug for Process {
@@ -96,6 +98,7 @@ impl Account {
         let process = Process {
             gauge: Box::new(gauge),
             promised_bytes: AtomicU64::new(0),
+            is_retained_claimed: AtomicBool::new(false),
         };
         Self::open(Arc::new(process), limit_bytes, 0)
     }
@@ -166,6 +169,20 @@ impl Account {
 
     fn counter(&self, purpose: Purpose) -> Option<&AtomicU64> {
         self.0.by_purpose.get(purpose as usize)
+    }
+
+    /// Whether the process has the reserve for `new`, but would lose it by growing as much as `new` and the others promise.
+    pub(crate) fn has_only_reserve(&self, old: Entry, new: Entry) -> bool {
+        let promised = self.0.process.promised_bytes.load(Relaxed);
+        let others = promised.saturating_sub(old.promised);
+        self.headroom().is_some_and(|now| {
+            let kept = others.saturating_add(new.reserve(now.total_bytes));
+            (kept..kept.saturating_add(new.promised)).contains(&now.available_bytes)
+        })
+    }
+
+    pub(crate) fn is_retained_claimed(&self) -> &AtomicBool {
+        &self.0.process.is_retained_claimed
     }
 
     /// Replaces an entry without any check. Returns the new sums: of all charges, of the purpose, and of the promises.

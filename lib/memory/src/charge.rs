@@ -1,6 +1,7 @@
 //! One user's part of the account.
 
 use crate::account::Entry;
+use crate::retained::Claim;
 use crate::{Account, Exhausted, Headroom, Purpose};
 
 /// A growing charge books an eighth of its size ahead, up to this much, so that small steps touch no shared state.
@@ -14,6 +15,7 @@ pub struct Charge {
     /// What the user has asked for. The entry may be somewhat larger.
     bytes: u64,
     entry: Entry,
+    claim: Option<Claim>,
 }
 
 impl Charge {
@@ -23,6 +25,7 @@ impl Charge {
             purpose,
             bytes: 0,
             entry: Entry::default(),
+            claim: None,
         }
     }
 
@@ -65,6 +68,33 @@ impl Charge {
     /// See [`grow`](Self::grow).
     pub fn grow_to(&mut self, bytes: usize) -> Result<(), Exhausted> {
         self.grow(bytes.saturating_sub(self.bytes()))
+    }
+
+    /// Like [`grow_to`](Self::grow_to), for memory that the calling thread allocates at once, in blocks of about a page. If
+    /// the process cannot grow by that much, memory that the allocator retains for this thread counts as available.
+    /// Only one charge of a process gets that credit, until it is dropped.
+    ///
+    /// # Errors
+    ///
+    /// See [`grow`](Self::grow).
+    pub fn grow_to_reusing(&mut self, bytes: usize) -> Result<(), Exhausted> {
+        let wanted = Entry {
+            held: self.bytes,
+            promised: (bytes as u64).saturating_sub(self.bytes),
+        };
+        let is_short = self.account.has_only_reserve(self.entry, wanted);
+        let Some(claim) = is_short.then(|| Claim::take(&self.account)).flatten() else {
+            return self.grow_to(bytes);
+        };
+        claim.with_retained(wanted.promised, |retained_bytes| {
+            self.revise(
+                wanted.held + retained_bytes,
+                wanted.promised - retained_bytes,
+                None,
+            )
+        })?;
+        self.claim = Some(claim);
+        Ok(())
     }
 
     /// Sets the charge to `bytes` that are allocated already. This cannot fail: use it to release memory, to correct an

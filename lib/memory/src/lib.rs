@@ -23,7 +23,7 @@
 //! - **The books.** All charges of the account, against its limit.
 //! - **The process**, if the account has a [gauge](Account::of_process). What the process can still allocate, less what
 //!   charges have announced and not allocated yet. This covers what no charge does: thread stacks, caches, memory that
-//!   the allocator retains, and an application that embeds the node.
+//!   the allocator retains, and an application that embeds the node. [`Charge::grow_to_reusing`] can use retained memory.
 //!
 //! The reserve is a quarter of the limit, at most 1 GiB. Small charges may use most of it, so that large requests never
 //! stop a node from serving ordinary ones. Nothing waits for memory, so charges cannot deadlock.
@@ -32,6 +32,7 @@ mod account;
 mod charge;
 mod error;
 mod purpose;
+mod retained;
 
 pub use account::{Account, Headroom};
 pub use charge::Charge;

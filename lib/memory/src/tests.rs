@@ -95,3 +95,63 @@ fn small_steps_are_covered_and_a_refusal_changes_nothing() {
     charge.settle(10);
     assert_eq!(account.charged_bytes(), 10);
 }
+
+/// An account in a process of 256 MiB, of which 150 are used. After `steady` measurements, each finds 256 KiB more in use.
+fn retaining(steady: u64) -> Account {
+    let measurements = AtomicU64::new(0);
+    Account::of_process(move || {
+        let grown = measurements.fetch_add(1, Relaxed).saturating_sub(steady);
+        Some(Headroom {
+            available_bytes: (106 << 20) - (grown << 18),
+            total_bytes: 256 << 20,
+        })
+    })
+}
+
+#[test]
+fn retained_memory_counts_for_one_charge_at_a_time() {
+    let account = retaining(u64::MAX);
+    let (mut first, mut second) = (account.charge(Requests), account.charge(Requests));
+    assert!(first.grow_to(50 * MIB).is_err());
+    first.grow_to_reusing(50 * MIB).unwrap();
+    assert_eq!((first.bytes(), account.refusals()), (50 * MIB, 1));
+    assert!(second.grow_to_reusing(50 * MIB).is_err());
+    second.grow_to_reusing(40 * MIB).unwrap();
+    second.settle(0);
+    drop(first);
+    second.grow_to_reusing(50 * MIB).unwrap();
+    assert_eq!(account.charged_bytes(), 50 << 20);
+}
+
+#[test]
+fn only_memory_that_does_not_grow_the_process_counts_as_retained() {
+    // The process may grow by 42 MiB, and retains about 20.
+    let fits = |mib| {
+        let account = retaining(80);
+        let mut charge = account.charge(Requests);
+        let is_granted = charge.grow_to_reusing(mib * MIB).is_ok();
+        assert_eq!(charge.bytes(), usize::from(is_granted) * mib * MIB);
+        // The search ends with the first growth.
+        assert!(account.headroom().unwrap().available_bytes > 104 << 20);
+        is_granted
+    };
+    assert_eq!([fits(60), fits(63)], [true, false]);
+    // This thread does not repeat a search that has failed, because each one grows the process.
+    let reuses = |mib| {
+        retaining(u64::MAX)
+            .charge(Requests)
+            .grow_to_reusing(mib * MIB)
+    };
+    assert_eq!([reuses(63).is_ok(), reuses(62).is_ok()], [false, true]);
+}
+
+#[test]
+fn retained_memory_replaces_neither_the_reserve_nor_the_limit() {
+    let (account, used) = measured();
+    let reuses = |account: &Account| account.charge(Requests).grow_to_reusing(50 * MIB).is_ok();
+    used.store(193, Relaxed);
+    assert!(!reuses(&account));
+    used.store(192, Relaxed);
+    assert!(!reuses(&account.with_limit(64 << 20, 0)));
+    assert!(reuses(&account));
+}

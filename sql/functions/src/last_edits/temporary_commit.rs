@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ferrolite_sql_bytecode::instructions::{is_called, numbered};
 use ferrolite_sql_bytecode::native;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, programs};
-use ferrolite_sql_runtime::budget::temp_files;
+use ferrolite_sql_runtime::budget::temp_files::{self, Commit};
 use ferrolite_sql_runtime::transaction::INFALLIBLE_FUNCTION;
 use ferrolite_sql_runtime::virtual_tables::state::State;
 use limbo_core::{Connection, MAIN_DB_ID, Register, Value};
@@ -60,7 +60,13 @@ fn charge(connection: &Arc<Connection>, db: usize, registers: &[Register]) -> Re
     let page_bytes = u64::from(connection.get_page_size().get());
     let bytes = pages.unwrap_or(0).unsigned_abs() * page_bytes;
     let state = State::of(connection)?;
-    let has_savepoint = state.savepoints.get().is_some_and(|it| it.has_named());
-    temp_files::admit_commit(db, bytes, has_savepoint)?;
+    let commit = if state.savepoints.get().is_some_and(|it| it.has_named()) {
+        Commit::AfterSavepoint
+    } else if connection.get_auto_commit() {
+        Commit::Now
+    } else {
+        Commit::Later
+    };
+    temp_files::admit_commit(db, bytes, commit)?;
     Ok(Value::Null)
 }

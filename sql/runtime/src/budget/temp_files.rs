@@ -60,9 +60,19 @@ pub fn table_bytes(limits: &Limits, database_bytes: u64) -> Option<u64> {
         .min()
 }
 
+/// When a write to a temporary or private database is committed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Commit {
+    /// At once, on this thread. It can therefore reuse the memory that an earlier commit has freed.
+    Now,
+    /// At the end of an explicit transaction.
+    Later,
+    /// After a savepoint, for which the engine also keeps a journal of the pages in memory.
+    AfterSavepoint,
+}
+
 /// Reserves the memory for the commit of a temporary or private database of `bytes`, until the transaction ends.
-/// Under a savepoint, the engine also keeps a journal of its pages in memory.
-pub fn admit_commit(database: usize, bytes: u64, has_savepoint: bool) -> Result<()> {
+pub fn admit_commit(database: usize, bytes: u64, commit: Commit) -> Result<()> {
     if bytes <= UNCHARGED_COMMIT_BYTES {
         return Ok(());
     }
@@ -74,9 +84,13 @@ pub fn admit_commit(database: usize, bytes: u64, has_savepoint: bool) -> Result<
         let charge = state.of_transaction.entry(database).or_insert_with(open);
         // All pages are copied, and those beyond the cache are read first.
         let needed = bytes.saturating_add(bytes.saturating_sub(CACHED_TABLE_BYTES));
-        let needed = needed.saturating_add(bytes * u64::from(has_savepoint));
+        let needed = needed.saturating_add(bytes * u64::from(commit == Commit::AfterSavepoint));
         let needed = usize::try_from(needed).unwrap_or(usize::MAX);
-        Ok(charge.grow_to(needed).map_err(Exceeded::from)?)
+        let grown = match commit {
+            Commit::Now => charge.grow_to_reusing(needed),
+            Commit::Later | Commit::AfterSavepoint => charge.grow_to(needed),
+        };
+        Ok(grown.map_err(Exceeded::from)?)
     })
 }
 

@@ -525,3 +525,54 @@ fn a_statement_that_grows_in_small_steps_gives_notice() {
     let endless = format!("{ENDLESS} SELECT count(*) FROM c");
     assert_eq!(run(&mut session, &endless), Err(Error::Interrupted));
 }
+
+/// A process with 2 MiB beyond the reserve of a small charge. It never grows, as if its allocator had retained enough.
+#[derive(Debug)]
+struct Retaining;
+
+impl Host for Retaining {
+    fn memory(&self) -> Option<Memory> {
+        Some(Memory {
+            total_bytes: 256 * MIB,
+            available_bytes: 18 * MIB,
+            ..Memory::default()
+        })
+    }
+
+    fn thread_touched_bytes(&self) -> Option<u64> {
+        None
+    }
+
+    fn temporary_free_bytes(&self) -> Option<u64> {
+        None
+    }
+}
+
+/// The table has 4 MB. An explicit transaction may be committed by another thread, with other retained memory.
+#[test]
+fn a_write_to_a_temporary_table_reuses_retained_memory_if_it_commits_at_once() {
+    for schema in [
+        &["CREATE TEMP TABLE t(a, n)"][..],
+        &["ATTACH ':memory:' AS m", "CREATE TABLE m.t(a, n)"],
+    ] {
+        let (_directory, _database, mut session) = open();
+        let fill = "INSERT INTO t SELECT zeroblob(3000), 0 FROM generate_series(1, 1000)";
+        for sql in schema.iter().chain([&fill]) {
+            run(&mut session, sql).unwrap();
+        }
+        let mut limits = Limits::default();
+        limits.resources = Some(Resources::new(Retaining));
+        session.set_limits(limits);
+        let update = "UPDATE t SET n = n + 1";
+        for sql in [update, update, "BEGIN"] {
+            run(&mut session, sql).unwrap();
+        }
+        let total_bytes = 256 * MIB;
+        assert_eq!(
+            run(&mut session, update),
+            Err(Exceeded::NodeMemory { total_bytes }.into())
+        );
+        run(&mut session, "ROLLBACK").unwrap();
+        assert_eq!(run(&mut session, "SELECT sum(n) FROM t").unwrap(), "2000");
+    }
+}
