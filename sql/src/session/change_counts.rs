@@ -23,9 +23,12 @@ impl Session {
             &format!("INSERT OR REPLACE INTO temp.ferrolite_taken_over VALUES ({rowid})"),
             "DROP TABLE temp.ferrolite_taken_over",
         ] {
-            self.connection
-                .execute(sql)
-                .map_err(|error| self.database.explain(error))?;
+            let run = || {
+                let mut statement = self.connection.prepare(sql)?;
+                self.temporary_wal.writing(statement.get_program())?;
+                statement.run_ignore_rows()
+            };
+            run().map_err(|error| self.database.explain(error))?;
         }
         self.client.last_rowid.show();
         self.set_counters(changes, total);

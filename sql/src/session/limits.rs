@@ -196,11 +196,10 @@ impl Session {
             self.bound_temporary_tables()?;
             let may_be_undone =
                 in_transaction && statement.is_ordinary() && statement.has_journal();
-            (self
-                .savepoints
-                .private
-                .writing(statement.inner.get_program(), may_be_undone))
-            .map_err(|error| self.database.explain(error))?;
+            let program = statement.inner.get_program();
+            (self.savepoints.private.writing(program, may_be_undone))
+                .and_then(|()| self.temporary_wal.writing(program))
+                .map_err(|error| self.database.explain(error))?;
         }
         statement.counters = Counters {
             changes: self.changes(),

@@ -43,6 +43,7 @@ use ferrolite_sql_runtime::context::functions::FunctionSet;
 use ferrolite_sql_runtime::engine::page_caches::Share;
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::engine::savepoints::Savepoints;
+use ferrolite_sql_runtime::engine::temporary_wal::TemporaryWal;
 use ferrolite_sql_runtime::engine::write_lock::WriteLock;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::guard::Kind;
@@ -73,6 +74,7 @@ pub struct Session {
     /// The budget's limit for values, which each step needs.
     max_value_bytes: AtomicUsize,
     temporary_journal_lost: AtomicBool,
+    temporary_wal: Box<TemporaryWal>,
     /// The schema version after the session's last CREATE or DROP.
     last_schema_change: AtomicU32,
     lock: Option<WriteLock>,
@@ -106,6 +108,7 @@ impl Session {
             budget: Arc::default(),
             max_value_bytes: AtomicUsize::new(0),
             temporary_journal_lost: AtomicBool::new(false),
+            temporary_wal: Box::default(),
             last_schema_change: AtomicU32::new(0),
             versions: Versions::new(database.view().commits()),
             connection: Arc::clone(&client.connection),

@@ -139,6 +139,7 @@ impl Session {
             self.release_write_lock();
         }
         self.cache.refit(&self.connection);
+        self.temporary_wal.limit(&self.connection);
     }
 
     /// Releases the session's page cache; pages are read again on demand. Call this when the session has been idle for

@@ -11,4 +11,5 @@ mod imports;
 mod permissions;
 mod restore;
 mod table_imports;
+mod temporary_tables;
 mod tenants;

@@ -11,4 +11,5 @@ pub mod scratch_io;
 pub mod spills;
 pub mod subquery;
 pub mod temporary_encryption;
+pub mod temporary_wal;
 pub mod write_lock;

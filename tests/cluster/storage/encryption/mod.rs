@@ -13,13 +13,13 @@ use crate::harness::{finished, program, text};
 const KEY_FILE: &str = "--encryption-key-file";
 
 /// A key file. Each key consists of one repeated digit.
-struct Key {
+pub(super) struct Key {
     path: String,
     _root: TempDir,
 }
 
 impl Key {
-    fn new(digits: &str) -> Self {
+    pub(super) fn new(digits: &str) -> Self {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("key").display().to_string();
         let key = Self { path, _root: root };
@@ -32,7 +32,7 @@ impl Key {
         std::fs::write(&self.path, lines.collect::<String>()).unwrap();
     }
 
-    fn option(&self) -> [&str; 2] {
+    pub(super) fn option(&self) -> [&str; 2] {
         [KEY_FILE, &self.path]
     }
 
@@ -52,7 +52,7 @@ async fn run(arguments: &[&str]) -> (Option<i32>, String) {
 }
 
 /// The files below a directory, with their contents. Files may appear and vanish meanwhile.
-fn files_below(directory: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+pub(super) fn files_below(directory: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         match std::fs::read(entry.path()) {
