@@ -77,6 +77,7 @@ pub fn from_view(error: &ViewError) -> LimboError {
         ViewError::Spill(error) => failure(error.kind(), "no space for a large transaction"),
         ViewError::TooLarge { .. } => failure(ErrorKind::FileTooLarge, "transaction too large"),
         ViewError::Read(error) => from_io(error, "read of a page from the log"),
+        ViewError::Refused(reason) => failure(ErrorKind::InvalidInput, reason),
         _ => failure(ErrorKind::InvalidInput, "write to the log"),
     }
 }
