@@ -26,8 +26,6 @@ mod snapshot_upgrade;
 mod statement;
 mod statement_fk_check;
 mod statement_rollback;
-mod statement_size;
-mod statistics;
 mod transaction_end;
 mod vacuum;
 mod virtual_tables;

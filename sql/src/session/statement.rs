@@ -1,6 +1,8 @@
 //! Prepared statements: their properties, parameters and result rows.
 
 mod cascades;
+mod size;
+mod statistics;
 
 use std::fmt;
 use std::num::NonZero;
@@ -60,7 +62,7 @@ pub(super) struct Shape {
 
 impl Shape {
     pub(super) fn program_bytes(&self) -> usize {
-        let measure = || super::statement_size::program_bytes(&self.program);
+        let measure = || size::program_bytes(&self.program);
         *self.bytes.get_or_init(measure)
     }
 }
