@@ -3,6 +3,7 @@
 use ferrolite_client::Value;
 use ferrolite_wire::{Request, Response};
 
+use crate::harness::raw::is_done;
 use crate::harness::{Cluster, RawConnection};
 
 const MIB: usize = 1 << 20;
@@ -25,10 +26,6 @@ fn blob(bytes: usize, seed: u32) -> Vec<u8> {
         state.to_le_bytes()
     };
     (0..bytes / 4).flat_map(|_| next()).collect()
-}
-
-fn is_done(answer: &Response) -> bool {
-    matches!(answer, Response::Result { .. })
 }
 
 /// Writing or reading a large blob takes at most four times its size in memory, which matters on small machines.

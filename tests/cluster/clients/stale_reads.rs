@@ -7,15 +7,12 @@ mod readers;
 use ferrolite_client::{Client, ErrorCode, Value, params};
 use ferrolite_wire::Response;
 
+use crate::harness::raw::is_done;
 use crate::harness::{Cluster, RawConnection, files};
 use crate::storage::corruption::verify;
 
 fn integer(value: i64) -> Vec<Vec<Value>> {
     vec![vec![Value::from(value)]]
-}
-
-fn is_done(answer: &Response) -> bool {
-    matches!(answer, Response::Result { .. })
 }
 
 fn failure(answer: Response) -> (ErrorCode, String) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ferrolite_client::{ErrorCode, Value, params};
 use ferrolite_wire::{Request, Response};
 
-use crate::harness::raw::{exec, query};
+use crate::harness::raw::{exec, is_done, query};
 use crate::harness::{Cluster, RawConnection, eventually};
 
 /// A query that never ends.
@@ -13,10 +13,6 @@ const ENDLESS: &str =
     "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c";
 /// A write that never ends.
 const ENDLESS_WRITE: &str = "INSERT INTO t WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c";
-
-fn is_done(answer: &Response) -> bool {
-    matches!(answer, Response::Result { .. })
-}
 
 fn failure(answer: Response) -> (ErrorCode, String) {
     match answer {

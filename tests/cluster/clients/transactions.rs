@@ -3,12 +3,8 @@
 use ferrolite_client::{ErrorCode, Value};
 use ferrolite_wire::Response;
 
-use crate::harness::raw::{exec, query};
+use crate::harness::raw::{exec, is_done, query};
 use crate::harness::{Cluster, RawConnection, eventually};
-
-fn is_done(answer: &Response) -> bool {
-    matches!(answer, Response::Result { .. })
-}
 
 fn code(answer: &Response) -> Option<ErrorCode> {
     match answer {

@@ -1,7 +1,7 @@
 //! A cluster wrapper for tests, which panics on errors.
 
 use std::ops::{Deref, DerefMut};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use ferrolite_client::{Client, Role};
 use tempfile::TempDir;
@@ -81,6 +81,21 @@ impl Cluster {
     /// Starts a new node, which joins the cluster or, if it is the first, bootstraps it.
     pub async fn join(&mut self, id: u64) {
         let node = self.make(id);
+        self.inner.start(node).await.unwrap();
+    }
+
+    /// Returns the `TMPDIR` of the nodes that [use it](Self::join_with_temporary_directory).
+    pub fn temporary_directory(&self) -> PathBuf {
+        self.root().join("tmp")
+    }
+
+    /// Like [`join`](Self::join), for a node whose temporary files the test examines.
+    pub async fn join_with_temporary_directory(&mut self, id: u64) {
+        let temporary = self.temporary_directory();
+        std::fs::create_dir_all(&temporary).unwrap();
+        let mut node = self.make(id);
+        node.environment
+            .push(("TMPDIR".to_owned(), temporary.into()));
         self.inner.start(node).await.unwrap();
     }
 

@@ -156,3 +156,8 @@ pub fn query(sql: &str) -> Request {
         params: Vec::new(),
     }
 }
+
+/// Returns whether a write has succeeded.
+pub fn is_done(answer: &Response) -> bool {
+    matches!(answer, Response::Result { .. })
+}

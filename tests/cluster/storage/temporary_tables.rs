@@ -30,17 +30,12 @@ const REWRITES: [&[&str]; 4] = [
 /// Starts a node with its own directory for temporary files.
 async fn start(options: &[&str]) -> Cluster {
     let mut cluster = Cluster::with_options(0, options).await;
-    let temporary = cluster.root().join("tmp");
-    std::fs::create_dir(&temporary).unwrap();
-    let mut node = cluster.make(1);
-    node.environment
-        .push(("TMPDIR".to_owned(), temporary.into()));
-    cluster.start(node).await.unwrap();
+    cluster.join_with_temporary_directory(1).await;
     cluster
 }
 
 fn temporary_bytes(cluster: &Cluster) -> usize {
-    let files = files_below(&cluster.root().join("tmp"));
+    let files = files_below(&cluster.temporary_directory());
     files.iter().map(|(_, bytes)| bytes.len()).sum()
 }
 

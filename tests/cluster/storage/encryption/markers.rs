@@ -18,20 +18,11 @@ fn marked(rows: u32) -> String {
     format!("SELECT hex(randomblob(500)) || '{MARKER}' AS body FROM generate_series(1, {rows})")
 }
 
-async fn start(cluster: &mut Cluster, id: u64) {
-    let temporary = cluster.root().join("tmp");
-    std::fs::create_dir_all(&temporary).unwrap();
-    let mut node = cluster.make(id);
-    node.environment
-        .push(("TMPDIR".to_owned(), temporary.into()));
-    cluster.start(node).await.unwrap();
-}
-
 /// The folders in which a node has files with the marker.
 fn exposed(cluster: &mut Cluster, id: u64) -> BTreeSet<String> {
     let (directory, temporary) = (
         cluster.node(id).directory.clone(),
-        cluster.root().join("tmp"),
+        cluster.temporary_directory(),
     );
     let mut all = [files_below(&directory), files_below(&temporary)].concat();
     let pid = std::fs::read_to_string(directory.join("LOCK")).unwrap();
@@ -110,7 +101,7 @@ async fn use_every_feature(options: &[&str]) -> BTreeSet<String> {
     ]
     .concat();
     let mut cluster = Cluster::with_options(0, &options).await;
-    start(&mut cluster, 1).await;
+    cluster.join_with_temporary_directory(1).await;
     let (client, address) = (cluster.client().await, cluster.node(1).address.clone());
     write_durable(&client, &address).await;
     let mut seen = exposed(&mut cluster, 1);
@@ -169,7 +160,7 @@ async fn use_every_feature(options: &[&str]) -> BTreeSet<String> {
         cluster.status(1).await.filter(|status| status.first > 8)
     })
     .await;
-    start(&mut cluster, 2).await;
+    cluster.join_with_temporary_directory(2).await;
     cluster.caught_up(2).await;
     seen.extend(
         exposed(&mut cluster, 2)
@@ -228,7 +219,7 @@ async fn crashes_lose_no_rows_and_leave_no_plaintext() {
         &[&key.option()[..], &["--log-mib", "1", "--tiny-thresholds"]].concat(),
     )
     .await;
-    start(&mut cluster, 1).await;
+    cluster.join_with_temporary_directory(1).await;
     let load = Load::start(&cluster.builder(), 0, 4).await;
     let other = cluster.client().await.with_database("other");
     let marking = tokio::spawn(async move {
