@@ -431,10 +431,7 @@ impl Model {
         for nth in first..=last {
             let page_no = self.frames[nth].page_no();
             let later = &self.frames[nth + 1..=last];
-            let dead = later.iter().any(|frame| frame.page_no() == page_no);
-            let dead = dead || self.frames[nth].dead;
-            self.frames[nth].dead = dead;
-            if !dead {
+            if later.iter().all(|frame| frame.page_no() != page_no) {
                 pages.push((nth as u64 + 1, page_no, self.frames[nth].page.clone()));
             }
         }

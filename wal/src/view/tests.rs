@@ -159,6 +159,22 @@ fn takes_each_transaction_once() {
     assert!(view.take().is_none());
 }
 
+/// The log gets only the last image of a page, but a reader's snapshot may end at any commit.
+#[test]
+fn commits_that_are_taken_together_stay_readable() {
+    let view = view();
+    let frames = [frame(2, 0, 1), frame(5, 9, 2), frame(2, 9, 3)];
+    view.write_at(at(1), &frames.concat()).unwrap();
+    let together = view.take().unwrap();
+    assert_eq!((together.number, together.pages), (2, 2));
+    assert_eq!([1, 2, 3].map(|frame| page_of(&view, frame)), [1, 2, 3]);
+    let pages = pages(&view, &together);
+    let logged: Vec<_> = pages.iter().map(|it| (it.frame, it.image[0])).collect();
+    assert_eq!(logged, [(2, 2), (3, 3)]);
+    view.set_backfilled(3);
+    assert_eq!(view.frames.lock().image_bytes(), 0);
+}
+
 /// Commits are counted when they are written, not when they are taken. An overwritten commit is not counted.
 #[test]
 fn counts_commits_as_they_are_written() {

@@ -50,6 +50,9 @@ impl WalView {
     /// Takes the transaction that the engine has just committed, if any. Its pages stay in memory or the spill file
     /// until they are [bound](Self::bind) to locations in the log.
     ///
+    /// Several commits since the last call are taken as one transaction. A reader's snapshot may end at any of them, so
+    /// the images that a later one supersedes stay in the view until they are [backfilled](Self::set_backfilled).
+    ///
     /// The caller must hold the write lock, so that no other transaction writes between the commit and this call.
     #[must_use]
     pub fn take(&self) -> Option<TakenTransaction> {
@@ -62,17 +65,9 @@ impl WalView {
             .position(|slot| slot.db_size() != 0)?;
         let last = frames.len() - after;
         let db_size = frames.get(last.checked_sub(1)?)?.db_size();
-        let mut seen = HashSet::new();
-        for nth in (first..last).rev() {
-            let slot = frames.get(nth)?;
-            if !has_image(slot) {
-                continue;
-            }
-            // Several transactions that are taken together may contain the same page.
-            if !seen.insert(slot.page_no()) {
-                frames.set(nth, Body::Dead { before: None });
-            }
-        }
+        let slots = frames.from(first).take(last - first);
+        let imaged = slots.filter(|slot| has_image(slot));
+        let mut seen: HashSet<u32> = imaged.map(Slot::page_no).collect();
         frames.taken = last;
         seen.retain(|page_no| !frames.unindexed.contains(first..last, *page_no));
         debug_assert!(frames.is_consistent(), "an open transaction was taken");
@@ -98,14 +93,16 @@ impl WalView {
         let (first, last) = (transaction.first_frame, transaction.last_frame);
         let [start, end] = [first, last].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
         let begun = start.saturating_sub(1)..end;
-        // Of several transactions that were taken together, one may have a page in a frame and another unindexed.
-        let mut framed = HashMap::new();
+        // Transactions that were taken together may have the same page, in a frame or unindexed.
+        let (mut framed, mut superseded) = (HashMap::new(), HashSet::new());
         {
             let frames = self.frames.lock();
-            if frames.unindexed.pages(begun.clone()) > 0 {
-                let slots = frames.from(begun.start).zip(begun.clone());
-                let slots = slots.filter(|(slot, _)| has_image(slot));
-                framed.extend(slots.map(|(slot, nth)| (slot.page_no(), nth)));
+            let slots = || frames.from(begun.start).zip(begun.clone());
+            if slots().any(|(slot, nth)| slot.db_size() != 0 && nth + 1 < end) {
+                for (slot, nth) in slots().filter(|(slot, _)| has_image(slot)) {
+                    let earlier = framed.insert(slot.page_no(), nth);
+                    superseded.extend(earlier.map(|nth| nth as u64 + 1));
+                }
             }
         }
         let is_latest = move |frames: &Frames, from: usize, page_no: u32| {
@@ -114,7 +111,8 @@ impl WalView {
                     .get(&page_no)
                     .is_none_or(|nth| frames.unindexed.since(*nth, end).start <= from)
         };
-        let indexed = (first..=last).filter_map(move |frame| {
+        let frames = (first..=last).filter(move |frame| !superseded.contains(frame));
+        let indexed = frames.filter_map(move |frame| {
             self.while_open(|| self.page_of(frame, end))
                 .flatten()
                 .transpose()
@@ -122,7 +120,7 @@ impl WalView {
         self.selected_unindexed(begun, is_latest).chain(indexed)
     }
 
-    /// Returns the page of a frame, or `None` if it does not have the latest image among the first `end` frames.
+    /// Returns the page of a frame, or `None` if it has none, or an unindexed page before frame `end` supersedes it.
     fn page_of(&self, frame: u64, end: usize) -> Result<Option<StagedPage>, ViewError> {
         let nth = usize::try_from(frame - 1).unwrap_or(usize::MAX);
         let frames = self.frames.lock();

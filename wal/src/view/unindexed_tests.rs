@@ -74,7 +74,7 @@ proptest! {
         let view = WalView::new(512, limit_bytes, Box::new(NoPages)).with_spill(file.clone(), 2 * PAGE as u64);
         view.write_at(0, &[7; WAL_HEADER_BYTES]).unwrap();
         let mut frames: Vec<Written> = Vec::new();
-        let (mut savepoints, mut committed, mut taken) = (Vec::new(), 0, vec![0]);
+        let (mut savepoints, mut committed, mut taken, mut snapshots) = (Vec::new(), 0, 0, vec![0]);
         for (step, fill) in steps.into_iter().zip(1..) {
             match step {
                 Step::Frame(page_no) | Step::Unindexed(page_no) | Step::Commit(page_no) => {
@@ -87,6 +87,7 @@ proptest! {
                     frames.push(Written { page_no, fill, is_indexed });
                     if commits {
                         (committed, savepoints) = (frames.len(), Vec::new());
+                        snapshots.push(committed);
                     }
                 }
                 Step::Savepoint => savepoints.push(frames.len()),
@@ -101,18 +102,17 @@ proptest! {
                     view.discard_uncommitted();
                 }
                 Step::Take => if let Some(transaction) = view.take() {
-                    let first = *taken.last().unwrap();
-                    let expected: BTreeMap<_, _> = frames[first..committed].iter().map(|it| (it.page_no, it.fill)).collect();
+                    let expected: BTreeMap<_, _> = frames[taken..committed].iter().map(|it| (it.page_no, it.fill)).collect();
                     let pages = view.pages_of(&transaction).map(Result::unwrap);
                     let mut pages: Vec<_> = pages.map(|it| (it.page_no, it.image[0])).collect();
                     pages.sort_unstable();
                     prop_assert_eq!(transaction.pages, pages.len() as u64);
                     prop_assert_eq!(pages, Vec::from_iter(expected));
-                    taken.push(committed);
+                    taken = committed;
                 },
             }
             view.keep_images_up_to(savepoints.last().map_or(0, |last| *last as u64));
-            for end in taken.iter().chain([&committed, &frames.len()]) {
+            for end in snapshots.iter().chain([&frames.len()]) {
                 assert_reads(&view, &frames[..*end]);
             }
         }

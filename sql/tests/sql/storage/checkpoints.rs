@@ -102,6 +102,39 @@ fn an_open_query_keeps_its_rows() {
     run(&mut session, "INSERT INTO other VALUES (1)").unwrap();
 }
 
+/// A writer may commit several times before it hands over its pages. A snapshot between those commits can be read, and
+/// a checkpoint can advance to it.
+#[test]
+fn a_snapshot_between_commits_of_one_handover() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
+    let view = WalView::new(4096, 1 << 30, Box::new(FilePages(Arc::clone(&file))));
+    let database = Database::open("a", file, Arc::new(view)).unwrap();
+    let [mut writer, mut reader] = [(); 2].map(|()| database.connect().unwrap());
+    for sql in ["CREATE TABLE t(a)", "CREATE TABLE other(a)"] {
+        run(&mut writer, sql).unwrap();
+    }
+    writer.take_write_lock(database.write_queue().try_take().unwrap());
+    let commit = |sql| {
+        let mut statement = writer.prepare(sql).unwrap().unwrap();
+        assert_eq!(writer.step(&mut statement).unwrap(), Step::Done);
+    };
+    commit("INSERT INTO t VALUES (1)");
+    let between = database.view().frame_count();
+    for sql in ["BEGIN", "SELECT * FROM other"] {
+        run(&mut reader, sql).unwrap();
+    }
+    commit("INSERT INTO t VALUES (2)");
+    writer.settle(drop);
+
+    let frames = database.view().frame_count();
+    assert_eq!(database.checkpoint(frames).unwrap(), between);
+    assert_eq!(run(&mut reader, "SELECT sum(a) FROM t").unwrap(), "1");
+    run(&mut reader, "COMMIT").unwrap();
+    checkpoint(&database);
+    assert_eq!(run(&mut reader, "SELECT sum(a) FROM t").unwrap(), "3");
+}
+
 /// Supplies the frames that a checkpoint moves to the file while a reader still refers to them.
 pub(super) struct FilePages(pub(super) Arc<PageFile>);
 
