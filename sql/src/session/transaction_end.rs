@@ -2,6 +2,7 @@
 //! write lock.
 
 use ferrolite_sql_runtime::engine::spills;
+use ferrolite_sql_runtime::engine::write_lock::WriteLock;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::guard::Kind;
 use ferrolite_sql_runtime::transaction::ErrorEffect;
@@ -116,6 +117,19 @@ impl Session {
     /// Panics, and submits nothing, if the engine has committed without the buffered changes of a virtual table. That
     /// is a bug, which would otherwise corrupt the index on all nodes.
     pub fn settle(&mut self, submit: impl FnOnce(TakenTransaction)) {
+        self.settle_and_pass_lock(submit, drop);
+    }
+
+    /// Like [`settle`](Self::settle), but passes the write lock of a transaction that has ended to `receive`, which may
+    /// keep it for the next one.
+    ///
+    /// # Panics
+    /// The same as for [`settle`](Self::settle).
+    pub fn settle_and_pass_lock(
+        &mut self,
+        submit: impl FnOnce(TakenTransaction),
+        receive: impl FnOnce(WriteLock),
+    ) {
         self.budget.end_run(!self.connection.get_auto_commit());
         self.release_attached();
         if self.transaction.is_lost() {
@@ -136,7 +150,9 @@ impl Session {
             }
             self.versions
                 .give_write_lock(self.database.view().commits());
-            self.release_write_lock();
+            if let Some(lock) = self.end_write() {
+                receive(lock);
+            }
         }
         self.cache.refit(&self.connection);
         self.temporary_wal.limit(&self.connection);
@@ -159,11 +175,15 @@ impl Session {
     }
 
     fn release_write_lock(&mut self) {
-        if let Some(lock) = self.lock.take()
-            && !self.connection.get_pager().holds_write_lock()
-        {
+        drop(self.end_write());
+    }
+
+    fn end_write(&mut self) -> Option<WriteLock> {
+        let lock = self.lock.take()?;
+        if !self.connection.get_pager().holds_write_lock() {
             self.database.end_write(&lock);
         }
+        Some(lock)
     }
 
     /// Runs when a write has returned its first row. The engine commits such a statement when it is reset or dropped,

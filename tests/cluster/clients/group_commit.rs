@@ -3,8 +3,9 @@
 use ferrolite_client::{Client, Error, ErrorCode, Session, Value, params};
 use ferrolite_wire::Response;
 
-use crate::harness::raw::{exec, query};
-use crate::harness::{Cluster, RawConnection};
+use crate::harness::raw::{exec, is_done, query};
+use crate::harness::{Cluster, RawConnection, eventually};
+use crate::operations::output_forms::exchange;
 
 const INSERT: &str = "INSERT INTO t(id, writer) VALUES (?, ?)";
 
@@ -215,6 +216,79 @@ async fn a_write_that_fails_half_way_leaves_nothing() {
     let written = client.query_one("SELECT count(*) FROM t", params![]);
     let written: i64 = written.await.unwrap();
     assert_eq!(written, 160);
+}
+
+/// Writes that are new to the shared session commit one by one, and readers take their snapshots in between.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reads_succeed_between_new_statements() {
+    const WRITERS: usize = 12;
+    const STATEMENTS: usize = 40;
+    let cluster = Cluster::start(3).await;
+    let client = cluster.client().await;
+    let schema = "CREATE TABLE t(a)";
+    client.execute(schema, params![]).await.unwrap();
+    let mut tasks = Vec::new();
+    for (writer, mut session) in sessions(&client, WRITERS).await.into_iter().enumerate() {
+        tasks.push(tokio::spawn(async move {
+            for nth in 0..STATEMENTS {
+                let insert = format!("INSERT INTO t SELECT ? AS c{writer}_{nth}");
+                for _ in 0..2 {
+                    session.execute(&insert, params![1]).await.unwrap();
+                }
+            }
+        }));
+    }
+    for mut session in sessions(&client, 6).await {
+        tasks.push(tokio::spawn(async move {
+            let mut seen = 0;
+            while seen < (WRITERS * STATEMENTS * 2) as i64 {
+                let count = session.query_one("SELECT count(*) FROM t", params![]);
+                let (count,): (i64,) = count.await.unwrap();
+                assert!(count >= seen, "{count} rows after {seen}");
+                seen = count;
+            }
+        }));
+    }
+    for task in tasks {
+        task.await.unwrap();
+    }
+}
+
+/// New statements need a transaction each, but no later writer gets the write lock between them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_statements_wait_for_the_write_lock_once() {
+    let options = ["--busy-timeout-ms", "600000", "--idle-writer-ms", "600000"];
+    let mut cluster = Cluster::with_options(1, &options).await;
+    let address = cluster.node(1).address.clone();
+    let connect = async || RawConnection::open_database(&address, "main").await;
+    let wait_for_writers = async |count: u64| {
+        eventually("the writers wait", async || {
+            let (_, overview) = exchange(&address, "GET /overview?own", "").await;
+            let overview: serde_json::Value = serde_json::from_str(&overview).ok()?;
+            (overview["transactions"][0]["waiting"] == count).then_some(())
+        })
+        .await;
+    };
+    let (mut earlier, mut later) = (connect().await, connect().await);
+    assert!(is_done(&earlier.exec("CREATE TABLE t(a)").await));
+    let mut writers = Vec::new();
+    for nth in 0..4 {
+        let (mut writer, insert) = (connect().await, format!("INSERT INTO t SELECT 1 AS c{nth}"));
+        // Only a statement that its session has cached is queued.
+        assert!(is_done(&writer.exec(&insert).await));
+        writers.push((writer, insert));
+    }
+    assert!(is_done(&earlier.exec("BEGIN IMMEDIATE").await));
+    for (writer, insert) in &mut writers {
+        writer.send(&exec(insert)).await;
+    }
+    wait_for_writers(4).await;
+    later.send(&exec("BEGIN IMMEDIATE")).await;
+    wait_for_writers(5).await;
+    assert!(is_done(&earlier.exec("COMMIT").await));
+    assert!(is_done(&later.next().await.unwrap()));
+    let rows = later.query("SELECT count(*) FROM t").await;
+    assert_eq!(rows, Ok(vec![vec![Value::from(8)]]));
 }
 
 /// A leader without a quorum acknowledges no write, grouped or not, and returns no read on any connection that could

@@ -6,7 +6,7 @@ mod commands;
 mod embedding;
 mod listening;
 mod names;
-mod output_forms;
+pub mod output_forms;
 mod settings;
 mod statements;
 mod versions;

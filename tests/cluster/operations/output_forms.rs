@@ -202,7 +202,7 @@ async fn commands_keep_their_json() {
 }
 
 /// Sends a request, and returns the status line with the content type, and the body.
-pub(super) async fn exchange(address: &str, request: &str, body: &str) -> (String, String) {
+pub async fn exchange(address: &str, request: &str, body: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let length = body.len();
     let head = format!("{request} HTTP/1.0\r\nHost: {address}\r\nContent-Length: {length}\r\n");

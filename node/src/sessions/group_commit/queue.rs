@@ -17,7 +17,8 @@
 //! in flight, new writes accumulate, because they could not be synced before the next sync anyway.
 //!
 //! The change feed reports the user of each transaction. In a captured database a transaction therefore has the writes
-//! of one user only, and the transactions of several waiting users follow each other without a pause.
+//! of one user only. If the waiting writes need several transactions, these follow each other in one [`Turn`] of the
+//! write lock.
 //!
 //! # Tasks
 //!
@@ -30,7 +31,7 @@
 //!
 //! | Write | Handling |
 //! |---|---|
-//! | Its SQL is new to the shared session | Runs in a transaction by itself, within an allowance |
+//! | Its SQL is new to the shared session | Runs in a transaction and a log entry by itself, within an allowance |
 //! | It exceeds its allowance, alone or in a group, or was heavy in its last run | Returned to its own session |
 //! | Its failure ends the transaction, or the commit fails | Gets that error if it ran alone. Otherwise the writes of the transaction are returned to their own sessions |
 
@@ -41,7 +42,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use ferrolite_sql::Error;
+use ferrolite_sql::{Error, WriteLock};
 use ferrolite_wire::Value;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -274,26 +275,33 @@ fn spawn_if_pending(task: impl Future<Output = ()> + Send + 'static) {
 }
 
 impl Queue {
-    /// Removes the next batch: the oldest writes or, with `by_user`, the oldest and the others of the same user.
-    /// Concurrent writes cannot observe the reordering.
-    fn take(&mut self, by_user: bool, limit: usize) -> Vec<Write> {
-        if !by_user {
-            let count = self.waiting.len().min(limit);
-            return self.waiting.drain(..count).collect();
+    /// Removes the next batch: the oldest write and, if it `may_share` a batch, the others that may. With `by_user`, only
+    /// those of the same user. Concurrent writes cannot observe the reordering.
+    fn take(
+        &mut self,
+        by_user: bool,
+        limit: usize,
+        may_share: &dyn Fn(&Write) -> bool,
+    ) -> Vec<Write> {
+        let Some(oldest) = self.waiting.pop_front() else {
+            return Vec::new();
+        };
+        if self.waiting.is_empty() || !may_share(&oldest) {
+            return vec![oldest];
         }
-        let user = self
-            .waiting
-            .front()
-            .and_then(|first| first.request.user.clone());
-        let (mut taken, mut left) = (Vec::new(), VecDeque::new());
-        for write in self.waiting.drain(..) {
-            if taken.len() < limit && write.request.user == user {
-                taken.push(write);
-            } else {
-                left.push_back(write);
+        let user = oldest.request.user.clone();
+        let (mut taken, mut left) = (vec![oldest], Vec::new());
+        while taken.len() < limit
+            && let Some(write) = self.waiting.pop_front()
+        {
+            match (!by_user || write.request.user == user) && may_share(&write) {
+                true => taken.push(write),
+                false => left.push(write),
             }
         }
-        self.waiting = left;
+        for write in left.into_iter().rev() {
+            self.waiting.push_front(write);
+        }
         taken
     }
 }
@@ -319,6 +327,34 @@ impl Drop for QueuedWrite {
     fn drop(&mut self) {
         // The client has disconnected. A write that has already started is not affected.
         self.leave();
+    }
+}
+
+/// The writes that run without a release of the write lock in between. Otherwise each of their transactions would wait
+/// for all other writers again.
+struct Turn {
+    /// Writes with lower numbers were waiting when the lock was acquired.
+    end: Option<u64>,
+    /// How many more writes may run.
+    writes_left: usize,
+    /// Whether another transaction follows.
+    continues: bool,
+}
+
+impl Turn {
+    /// [Takes](Queue::take) the writes of the next transaction.
+    fn take(
+        &mut self,
+        queue: &mut Queue,
+        by_user: bool,
+        may_share: &dyn Fn(&Write) -> bool,
+    ) -> Vec<Write> {
+        let end = *self.end.get_or_insert(queue.next_number);
+        let writes = queue.take(by_user, self.writes_left, may_share);
+        self.writes_left = self.writes_left.saturating_sub(writes.len());
+        let oldest = queue.waiting.front();
+        self.continues = self.writes_left > 0 && oldest.is_some_and(|write| write.number < end);
+        writes
     }
 }
 
@@ -359,13 +395,15 @@ impl Runner {
                 let queue = self.shared.queue.lock();
                 queue.waiting.front().map(|write| write.number)
             };
-            // The writes of several users in one batch are submitted together, in separate transactions.
+            // Writes that were gathered together are submitted together, even if they need separate transactions.
             let is_next = oldest.is_some_and(|oldest| oldest < self.gathered);
             if !is_next {
                 self.wait_for_capacity().await;
                 self.gathered = self.shared.queue.lock().next_number;
             }
             if let Err(failure) = self.round().await {
+                // Earlier transactions of the turn may have been submitted.
+                self.handle.driver.drive();
                 self.refuse(&failure);
             }
             {
@@ -400,9 +438,9 @@ impl Runner {
         }
     }
 
-    /// Runs the next queued writes and submits their transaction.
+    /// Runs the next queued writes in one turn of the write lock.
     async fn round(&mut self) -> Result<(), Failure> {
-        let lock = loop {
+        let mut lock = loop {
             let lock = wait_for_write_lock(&self.database, LOCK_TIMEOUT).await?;
             match self.handle.store.space.check(0) {
                 Ok(()) => break lock,
@@ -411,6 +449,23 @@ impl Runner {
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         };
+        let mut turn = Turn {
+            end: None,
+            writes_left: self.handle.store.thresholds.group_writes,
+            continues: false,
+        };
+        while let Some(kept) = self.transaction(lock, &mut turn).await? {
+            lock = kept;
+        }
+        Ok(())
+    }
+
+    /// Runs and submits one transaction. Returns the write lock if the turn continues.
+    async fn transaction(
+        &mut self,
+        lock: WriteLock,
+        turn: &mut Turn,
+    ) -> Result<Option<WriteLock>, Failure> {
         let thresholds = self.handle.store.thresholds;
         // Done before writes are dequeued, so that a failure here reaches all waiting writes.
         let mut session = match self.session.take() {
@@ -421,36 +476,36 @@ impl Runner {
             }
         };
         let by_user = self.handle.logs_users(&self.database.name);
-        let writes = self
-            .shared
-            .queue
-            .lock()
-            .take(by_user, thresholds.group_writes);
-        let user = user_of(&writes);
         let occupied = self.handle.occupy();
-        let verdicts = session.run(self.shared.schema(), lock, &writes);
+        let (writes, verdicts) = session.run(self.shared.schema(), lock, |may_share| {
+            turn.take(&mut self.shared.queue.lock(), by_user, may_share)
+        });
         drop(occupied);
+        let user = user_of(&writes);
         for verdict in &verdicts {
             if let Verdict::Done(Err(error)) = verdict {
                 reopen_if_schema_inconsistent(&self.handle, &self.database, error, false);
             }
         }
-        if session.is_large() {
+        let keeps_lock = turn.continues;
+        let (session, (submitted, lock)) = if session.is_large() {
             // A large transaction is submitted in parts and blocks on the quorum between them.
             let (handle, database) = (self.handle.clone(), Arc::clone(&self.database));
             let settle = self.handle.workers.run(move || {
-                let submitted = session.settle(&handle, &database, user.as_ref());
-                (session, submitted)
+                let settled = session.settle(&handle, &database, user.as_ref(), keeps_lock);
+                (session, settled)
             });
-            let (session, submitted) = settle.await.map_err(|_| Failure::engine_failed())?;
-            self.session = Some(session);
-            self.answer(writes, verdicts, submitted);
+            settle.await.map_err(|_| Failure::engine_failed())?
         } else {
-            let submitted = session.settle(&self.handle, &self.database, user.as_ref());
-            self.session = Some(session);
-            self.answer(writes, verdicts, submitted);
+            let settled = session.settle(&self.handle, &self.database, user.as_ref(), keeps_lock);
+            (session, settled)
+        };
+        self.session = Some(session);
+        if lock.is_none() {
+            self.handle.driver.drive();
         }
-        Ok(())
+        self.answer(writes, verdicts, submitted);
+        Ok(lock)
     }
 
     /// Answers the writes. No outcome reaches a client before a quorum has what it depends on.
@@ -466,7 +521,6 @@ impl Runner {
             self.in_flight.pop_back_if(is_same);
             self.in_flight.push_back((self.gathered, release.number));
         }
-        self.handle.driver.drive();
         // A send fails if the client has disconnected.
         let mut batch = writes.into_iter().zip(verdicts);
         if batch.len() == 1

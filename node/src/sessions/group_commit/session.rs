@@ -35,12 +35,8 @@ struct SharedStatement {
     sql: Arc<str>,
     statement: Statement,
     charge: ProgramCharge,
-    /// The statement has been run before.
-    is_known: bool,
     /// How many more times the statement is returned, because its last run was heavy.
     backoff: u32,
-    /// The statement's effect can be read from the session's counters afterwards.
-    is_plain: bool,
 }
 
 /// The properties of the schema that determine whether writes may be grouped.
@@ -90,30 +86,41 @@ impl GroupCommitSession {
         })
     }
 
-    /// Runs writes in order, on a schema of this [version](super::queue::GroupCommit::schema). Their changes are
-    /// submitted by [`settle`](Self::settle).
+    /// Runs a batch of writes in order, on a schema of this [version](super::queue::GroupCommit::schema). `dequeue`
+    /// returns the batch, given a test of whether a write may be in a batch with others.
+    ///
+    /// The engine commits at most once, so that each snapshot is a state that the log has. [`settle`](Self::settle) submits
+    /// that transaction.
     pub(in crate::sessions) fn run(
         &mut self,
         schema: u64,
         lock: WriteLock,
-        writes: &[Write],
-    ) -> Vec<Verdict> {
+        dequeue: impl FnOnce(&dyn Fn(&Write) -> bool) -> Vec<Write>,
+    ) -> (Vec<Write>, Vec<Verdict>) {
         self.session.take_write_lock(lock);
         if let Err(error) = self.read_schema(schema) {
-            return writes
-                .iter()
-                .map(|_| Verdict::Done(Err(error.clone())))
-                .collect();
+            let writes = dequeue(&|_| true);
+            let failed = writes.iter().map(|_| Verdict::Done(Err(error.clone())));
+            let verdicts = failed.collect();
+            return (writes, verdicts);
         }
-        let mut verdicts = Vec::with_capacity(writes.len());
-        while let Some(rest) = writes.get(verdicts.len()..).filter(|rest| !rest.is_empty()) {
-            let together = rest.iter().take_while(|write| self.is_light(write)).count();
-            match rest.get(..together).filter(|_| together > 1) {
-                Some(together) => verdicts.extend(self.run_together(together)),
-                None => verdicts.extend(rest.first().map(|write| self.run_alone(write))),
-            }
+        let is_known = |write: &Write| self.position_of(&write.request.sql).is_some();
+        let writes = dequeue(&|write| self.schema.is_personal || is_known(write));
+        let admissions: Vec<bool> = writes.iter().map(|write| self.admit(write)).collect();
+        let admitted = writes.iter().zip(&admissions);
+        let admitted: Vec<&Write> = admitted
+            .filter_map(|(write, is_admitted)| is_admitted.then_some(write))
+            .collect();
+        let mut ran = match admitted.as_slice() {
+            [] => Vec::new(),
+            [write] => vec![self.run_alone(write)],
+            several => self.run_together(several),
         }
-        verdicts
+        .into_iter();
+        let verdict = |is_admitted: bool| is_admitted.then(|| ran.next()).flatten();
+        let verdicts = admissions.into_iter().map(verdict);
+        let verdicts = verdicts.map(|verdict| verdict.unwrap_or(Verdict::Returned));
+        (writes, verdicts.collect())
     }
 
     /// Whether the transaction is too large to be submitted on a network thread.
@@ -121,20 +128,24 @@ impl GroupCommitSession {
         self.session.database().view().staged_frames() > self.thresholds.inline_frames
     }
 
-    /// Submits the transaction and releases the write lock. Returns its number if there was one. The caller
-    /// drives the replica. `user` is the user of the writes, if all have the same one.
+    /// Submits the transaction, and returns its number if there was one. The caller drives the replica. `user` is the
+    /// user of the writes, if all have the same one. With `keeps_lock`, the write lock is returned instead of released.
     pub(in crate::sessions) fn settle(
         &mut self,
         handle: &Handle,
         database: &Arc<LiveDatabase>,
         user: Option<&Arc<str>>,
-    ) -> Option<u64> {
-        let mut submitted = None;
-        self.session.settle(|transaction| {
-            handle.submit(database, &transaction, user);
-            submitted = Some(transaction.number);
-        });
-        submitted
+        keeps_lock: bool,
+    ) -> (Option<u64>, Option<WriteLock>) {
+        let (mut submitted, mut kept) = (None, None);
+        self.session.settle_and_pass_lock(
+            |transaction| {
+                handle.submit(database, &transaction, user);
+                submitted = Some(transaction.number);
+            },
+            |lock| kept = keeps_lock.then_some(lock),
+        );
+        (submitted, kept)
     }
 
     /// Inspects the schema again if its `version` has changed.
@@ -167,11 +178,16 @@ impl GroupCommitSession {
         self.statements.iter().rposition(|kept| *kept.sql == *sql)
     }
 
-    /// Whether a write is known to be cheap.
-    fn is_light(&self, write: &Write) -> bool {
+    /// Decides whether this session runs a write. A refusal counts towards the backoff of its statement.
+    fn admit(&mut self, write: &Write) -> bool {
         let known = self.position_of(&write.request.sql);
-        let known = known.and_then(|place| self.statements.get(place));
-        known.is_some_and(|kept| kept.is_known && kept.backoff == 0 && kept.is_plain)
+        match known.and_then(|place| self.statements.get_mut(place)) {
+            Some(kept) if kept.backoff > 0 => {
+                kept.backoff -= 1;
+                false
+            }
+            _ => !self.schema.is_personal,
+        }
     }
 
     /// Takes the statement out of the cache, or prepares it.
@@ -188,9 +204,7 @@ impl GroupCommitSession {
         Ok(SharedStatement {
             charge: self.programs.charge(program_bytes(&mut statement, sql)),
             sql: Arc::clone(sql),
-            is_plain: !self.schema.is_personal,
             statement,
-            is_known: false,
             backoff: 0,
         })
     }
@@ -237,7 +251,6 @@ impl GroupCommitSession {
         } else {
             0
         };
-        kept.is_known = true;
         if self.session.had_large_values()
             && let Ok(Some(renewed)) = self.session.prepare(&kept.sql)
         {
@@ -260,11 +273,6 @@ impl GroupCommitSession {
             Ok(kept) => kept,
             Err(error) => return Verdict::Done(Err(error)),
         };
-        if kept.backoff > 0 || !kept.is_plain {
-            kept.backoff = kept.backoff.saturating_sub(1);
-            self.put_back(kept);
-            return Verdict::Returned;
-        }
         let changed = self.change(&mut kept, write);
         let verdict = match changed {
             // The allowance is exhausted or there was a transient conflict. The write's own session waits and retries.
@@ -279,7 +287,7 @@ impl GroupCommitSession {
     }
 
     /// Runs writes in one transaction.
-    fn run_together(&mut self, writes: &[Write]) -> Vec<Verdict> {
+    fn run_together(&mut self, writes: &[&Write]) -> Vec<Verdict> {
         match self.try_together(writes) {
             Ok(verdicts) => verdicts,
             Err(error) => {
@@ -295,7 +303,7 @@ impl GroupCommitSession {
         }
     }
 
-    fn try_together(&mut self, writes: &[Write]) -> Result<Vec<Verdict>, Error> {
+    fn try_together(&mut self, writes: &[&Write]) -> Result<Vec<Verdict>, Error> {
         control(&self.session, &mut self.begin)?;
         let mut verdicts = Vec::with_capacity(writes.len());
         for write in writes {

@@ -25,7 +25,7 @@ fn by_user() {
     let mut waiting = queue("ab-aab-b");
     let mut taken = Vec::new();
     while !waiting.waiting.is_empty() {
-        let writes = waiting.take(true, WRITES_AT_ONCE);
+        let writes = waiting.take(true, WRITES_AT_ONCE, &|_| true);
         let numbers: Vec<_> = writes.iter().map(|write| write.number).collect();
         taken.push((user_of(&writes).as_deref().map(str::to_owned), numbers));
     }
@@ -38,14 +38,48 @@ fn by_user() {
     assert_eq!(taken, expected);
     let many = "a".repeat(WRITES_AT_ONCE + 1);
     assert_eq!(
-        queue(&many).take(true, WRITES_AT_ONCE).len(),
+        queue(&many).take(true, WRITES_AT_ONCE, &|_| true).len(),
         WRITES_AT_ONCE
     );
 
     // Without change capture, all writes share a transaction, which has a user only if all have the same one.
     for (users, whose) in [("ab", None), ("-a", None), ("aa", Some("a"))] {
-        let writes = queue(users).take(false, WRITES_AT_ONCE);
+        let writes = queue(users).take(false, WRITES_AT_ONCE, &|_| true);
         assert_eq!((writes.len(), user_of(&writes).as_deref()), (2, whose));
+    }
+}
+
+/// A write that may not share a batch has its turn when it is the oldest, and does not divide the others.
+#[test]
+fn writes_that_run_alone() {
+    let mut waiting = queue("-------");
+    let may_share = |write: &Write| ![0, 2, 3].contains(&write.number);
+    let mut taken = Vec::new();
+    while !waiting.waiting.is_empty() {
+        let writes = waiting.take(false, 3, &may_share);
+        taken.push(writes.iter().map(|it| it.number).collect::<Vec<_>>());
+        assert!(waiting.waiting.iter().is_sorted_by_key(|it| it.number));
+    }
+    assert_eq!(taken, [&[0][..], &[1, 4, 5], &[2], &[3], &[6]]);
+}
+
+/// A turn ends with the writes that were waiting when it began, or at its limit.
+#[test]
+fn the_end_of_a_turn() {
+    for (limit, expected) in [(8, 3), (2, 2)] {
+        let mut waiting = queue("-----");
+        waiting.next_number = 3;
+        let mut turn = Turn {
+            end: None,
+            writes_left: limit,
+            continues: true,
+        };
+        let mut writes = 0;
+        while turn.continues {
+            writes += turn.take(&mut waiting, false, &|_| false).len();
+            waiting.next_number = 5;
+        }
+        assert_eq!(writes, expected);
     }
 }
 
