@@ -12,6 +12,7 @@
 //!
 //! ```
 //! // This is not a valid message, so the target only checks that nothing panics.
+//! # #[cfg(feature = "wire")]
 //! ferrolite_fuzz::wire::wire_request(b"GET / HTTP/1.1\r\n\r\n");
 //! ```
 
