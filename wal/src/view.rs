@@ -59,6 +59,8 @@ mod frames;
 mod page_map;
 mod spill;
 #[cfg(test)]
+mod spill_tests;
+#[cfg(test)]
 mod tests;
 mod transaction;
 mod unindexed;
