@@ -1,11 +1,13 @@
 //! Group commit is transparent to clients, and uncommitted writes are never visible.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use ferrolite_client::{Client, Error, ErrorCode, Session, Value, params};
 use ferrolite_wire::Response;
 
 use crate::harness::raw::{exec, is_done, query};
-use crate::harness::{Cluster, RawConnection, eventually};
-use crate::operations::output_forms::exchange;
+use crate::harness::{Cluster, RawConnection, eventually, exchange};
 
 const INSERT: &str = "INSERT INTO t(id, writer) VALUES (?, ?)";
 
@@ -238,19 +240,30 @@ async fn reads_succeed_between_new_statements() {
             }
         }));
     }
+    let writers_ended = Arc::new(AtomicBool::new(false));
+    let mut readers = Vec::new();
     for mut session in sessions(&client, 6).await {
-        tasks.push(tokio::spawn(async move {
+        let writers_ended = Arc::clone(&writers_ended);
+        readers.push(tokio::spawn(async move {
             let mut seen = 0;
-            while seen < (WRITERS * STATEMENTS * 2) as i64 {
+            loop {
+                let is_last = writers_ended.load(Ordering::Acquire);
                 let count = session.query_one("SELECT count(*) FROM t", params![]);
                 let (count,): (i64,) = count.await.unwrap();
                 assert!(count >= seen, "{count} rows after {seen}");
+                if is_last {
+                    return count;
+                }
                 seen = count;
             }
         }));
     }
     for task in tasks {
         task.await.unwrap();
+    }
+    writers_ended.store(true, Ordering::Release);
+    for reader in readers {
+        assert_eq!(reader.await.unwrap(), (WRITERS * STATEMENTS * 2) as i64);
     }
 }
 

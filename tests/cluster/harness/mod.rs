@@ -8,6 +8,7 @@
 
 mod cluster;
 pub mod files;
+mod http;
 mod load;
 mod node;
 pub mod raw;
@@ -15,6 +16,7 @@ mod register;
 
 pub use cluster::Cluster;
 pub use ferrolite_processes::WAIT_TIMEOUT;
+pub use http::exchange;
 pub use load::{Load, Tally};
 pub use node::{Node, ferrolite, finished, program, text};
 pub use raw::RawConnection;

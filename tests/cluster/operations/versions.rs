@@ -2,8 +2,7 @@
 
 use serde_json::Value;
 
-use super::output_forms::exchange;
-use crate::harness::{Cluster, eventually, finished, program, text};
+use crate::harness::{Cluster, eventually, exchange, finished, program, text};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
