@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use ferrolite_client::{Client, params};
+use ferrolite_client::params;
 use ferrolite_node::{Node, Options, backup};
 use rustix::fs::Mode;
 
@@ -104,15 +104,10 @@ async fn data_backups_and_exports_are_private() {
 async fn temporary_files_are_private() {
     rustix::process::umask(Mode::from_raw_mode(0o022));
     let mut cluster = Cluster::with_options(0, &[]).await;
-    let temporary = cluster.root().join("tmp");
-    fs::create_dir(&temporary).unwrap();
-    let mut node = cluster.add(1);
-    node.environment
-        .push(("TMPDIR".to_owned(), temporary.clone().into()));
-    node.start(&["--bootstrap"]).await;
-    let client = Client::connect([&node.address]).await.unwrap();
+    cluster.join_with_temporary_directory(1).await;
+    let client = cluster.client().await;
     let mut session = client.session().await.unwrap();
     let create = "CREATE TEMP TABLE t AS SELECT randomblob(1000) FROM generate_series(1, 100)";
     session.execute(create, params![]).await.unwrap();
-    assert!(!private_files(&temporary).is_empty());
+    assert!(!private_files(&cluster.temporary_directory()).is_empty());
 }

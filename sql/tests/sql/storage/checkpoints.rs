@@ -8,6 +8,7 @@ use ferrolite_pager::PageFile;
 use ferrolite_sql::error::code;
 use ferrolite_sql::{Database, Step};
 use ferrolite_wal::view::{FrameLocation, PageSource, WalView};
+use tempfile::TempDir;
 
 use crate::support::{open, run};
 
@@ -106,10 +107,7 @@ fn an_open_query_keeps_its_rows() {
 /// a checkpoint can advance to it.
 #[test]
 fn a_snapshot_between_commits_of_one_handover() {
-    let directory = tempfile::tempdir().unwrap();
-    let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
-    let view = WalView::new(4096, 1 << 30, Box::new(FilePages(Arc::clone(&file))));
-    let database = Database::open("a", file, Arc::new(view)).unwrap();
+    let (_directory, database) = open_with_file_pages();
     let [mut writer, mut reader] = [(); 2].map(|()| database.connect().unwrap());
     for sql in ["CREATE TABLE t(a)", "CREATE TABLE other(a)"] {
         run(&mut writer, sql).unwrap();
@@ -149,14 +147,20 @@ impl PageSource for FilePages {
     }
 }
 
-/// A single writer is never refused, wherever the checkpoints of another thread fall.
-#[test]
-fn concurrent_checkpoints_refuse_no_write() {
-    const ROUNDS: usize = 500;
+/// Opens a database whose readers may outlive a checkpoint of their frames.
+fn open_with_file_pages() -> (TempDir, Arc<Database>) {
     let directory = tempfile::tempdir().unwrap();
     let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
     let view = WalView::new(4096, 1 << 30, Box::new(FilePages(Arc::clone(&file))));
     let database = Database::open("a", file, Arc::new(view)).unwrap();
+    (directory, database)
+}
+
+/// A single writer is never refused, wherever the checkpoints of another thread fall.
+#[test]
+fn concurrent_checkpoints_refuse_no_write() {
+    const ROUNDS: usize = 500;
+    let (_directory, database) = open_with_file_pages();
     let mut session = database.connect().unwrap();
     run(&mut session, "CREATE TABLE t(a)").unwrap();
     let is_done = AtomicBool::new(false);
