@@ -92,6 +92,20 @@ async fn write(ada: &Client, bob: &Client) {
                 }
             }));
         }
+        // A session never changes servers, so let the pool find the current leader first.
+        let count = client.query_one::<i64>("SELECT count(*) FROM t", ());
+        count.await.unwrap();
+        // Statements that are new to the shared session commit one by one, between those of the other user.
+        for writer in 0..4 {
+            let mut session = client.session().await.unwrap();
+            tasks.push(tokio::spawn(async move {
+                for nth in 0..12 {
+                    let alias = format!("{name}_{writer}_{}", nth / 2);
+                    let insert = format!("INSERT INTO t(who) SELECT ? AS {alias}");
+                    session.execute(&insert, (name,)).await.unwrap();
+                }
+            }));
+        }
         let client = client.clone();
         tasks.push(tokio::spawn(async move {
             let mut transaction = client.transaction().await.unwrap();
@@ -111,7 +125,7 @@ async fn write(ada: &Client, bob: &Client) {
 /// change of leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_name_their_users() {
-    const ROWS: usize = 2 * (4 * 12 + 3);
+    const ROWS: usize = 2 * (8 * 12 + 3);
     let root = tempfile::tempdir().unwrap();
     let mut options = Options::default();
     // Small, so that some pages are checkpointed before the feed is read.
