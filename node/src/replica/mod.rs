@@ -241,3 +241,23 @@ fn raft_options(id: NodeId, options: &Options, store: &Store) -> ferrolite_conse
 fn reply(answer: Answer, result: Result<(), Error>) {
     let _ = answer.send(result);
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::storage::open::open_for_test;
+
+    /// `docs/consistency.md` allows clock rates to differ by 1%, and a clock to stop for half a heartbeat interval.
+    #[test]
+    fn the_lease_allows_the_documented_clock_error() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut options = Options::default();
+        let store = open_for_test(directory.path(), &options);
+        for (latency_ms, jump_ms) in [(10, 50), (200, 1000)] {
+            options.latency = std::time::Duration::from_millis(latency_ms);
+            let lease = raft_options(1, &options, &store).lease.unwrap();
+            assert_eq!((lease.drift_ppm, lease.jump_ms), (10_000, jump_ms));
+        }
+    }
+}

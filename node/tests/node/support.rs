@@ -29,6 +29,25 @@ pub async fn start(builder: &NodeBuilder) -> Node {
     .await
 }
 
+/// Starts three voters, of which the first is the leader.
+pub async fn three(builder: impl Fn(u64) -> NodeBuilder) -> Vec<Node> {
+    let mut nodes = vec![start(&builder(1).bootstrap()).await];
+    for id in [2, 3] {
+        let joins = builder(id).join([nodes[0].address()]);
+        nodes.push(start(&joins).await);
+    }
+    let client = client(nodes[0].address()).await;
+    eventually("all nodes vote", async || {
+        let members = client.cluster().await.ok()?;
+        let voters = members
+            .iter()
+            .filter(|it| it.role == ferrolite_client::Role::Voter);
+        (voters.count() == 3).then_some(())
+    })
+    .await;
+    nodes
+}
+
 pub async fn client(address: &str) -> Client {
     let client = Client::connect([address.to_owned()]).await.unwrap();
     client.with_database("app")

@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use ferrolite_consensus::Term;
 use ferrolite_wal::Record;
-use ferrolite_wal::frames::{Assembler, MAX_DEPTH, PartHeader, PartWriter, TransactionId, page_at};
+use ferrolite_wal::frames::{
+    Assembler, Base, MAX_DEPTH, PartHeader, PartWriter, Previous, TransactionId, page_at,
+};
 use ferrolite_wal::view::StagedPage;
 use proptest::prelude::*;
 
@@ -508,6 +510,34 @@ fn more_pages_than_fit_into_memory() {
     for first in (1..=58).step_by(3) {
         model.part(0, pages(first, 3), (first == 58).then_some(60));
     }
+    model.run(&Step::Redo);
+}
+
+/// The format allows any earlier image of the page as the base of a delta, although leaders choose the last one.
+#[test]
+fn a_delta_on_an_earlier_image_is_resolved_from_the_log() {
+    let mut model = Model::new(Reach::within(100, 1 << 20));
+    model.run(&Step::NewLeader);
+    model.small(0, &[(2, 0, 5, 9)], 3);
+    let (root, earlier) = (model.index, model.databases[0].page(2));
+    let part = Part::decode(model.store().log.entry(root).unwrap().payload).unwrap();
+    let base = Base {
+        place: part.frames().next().unwrap().location(root),
+        depth: 0,
+        root,
+        image: &earlier,
+    };
+    let pages = model.edited(0, &[(2, 200, 5, 7)]);
+    model.small(0, &[(2, 100, 5, 8)], 3);
+
+    let writer = PartWriter::new(NAMES[0], PAGE, model.next_id()).unwrap();
+    let mut writer = writer.with_deltas(model.index + 1);
+    writer
+        .push_image(2, &pages[&2], Previous::Image(base))
+        .unwrap();
+    model.append(EntryKind::Normal, writer.finish(3));
+    model.databases[0].commit(pages, 3);
+    assert_eq!(model.check_log(), 2);
     model.run(&Step::Redo);
 }
 

@@ -9,7 +9,7 @@ mod webhook;
 
 use std::path::Path;
 
-use crate::support::{client, eventually, start};
+use crate::support::{client, eventually, start, three};
 use ferrolite_cli::changes::statement;
 use ferrolite_client::changes::{Change, Position};
 use ferrolite_client::{
@@ -21,25 +21,6 @@ use ferrolite_node::{Node, NodeBuilder, Options};
 fn builder(id: u64, directory: &Path, options: Options) -> NodeBuilder {
     let directory = directory.join(id.to_string());
     Node::builder(id, "127.0.0.1:0", directory).options(options)
-}
-
-/// Starts three voters, of which the first is the leader.
-async fn three(builder: impl Fn(u64) -> NodeBuilder) -> Vec<Node> {
-    let mut nodes = vec![start(&builder(1).bootstrap()).await];
-    for id in [2, 3] {
-        let joins = builder(id).join([nodes[0].address()]);
-        nodes.push(start(&joins).await);
-    }
-    let client = client(nodes[0].address()).await;
-    eventually("all nodes vote", async || {
-        let members = client.cluster().await.ok()?;
-        let voters = members
-            .iter()
-            .filter(|it| it.role == ferrolite_client::Role::Voter);
-        (voters.count() == 3).then_some(())
-    })
-    .await;
-    nodes
 }
 
 fn from(position: ChangesFrom) -> ChangesOptions {

@@ -3,6 +3,7 @@
 mod await_points;
 mod cancellation;
 mod driver;
+mod leadership;
 mod migrations;
 mod pool;
 mod transactions;
