@@ -46,6 +46,12 @@ impl Refusal {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "leader not found").with_code(UNDONE)
     }
 
+    /// This node is stopping, and the request had no effect.
+    pub(crate) fn shutting_down() -> Self {
+        let message = "this node is shutting down; use another node";
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message).with_code(UNDONE)
+    }
+
     /// The request had no effect because of `failure`, and may be retried.
     pub(crate) fn undone(failure: &Failure) -> Self {
         let mut refusal = Self::no_leader();

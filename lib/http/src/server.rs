@@ -22,6 +22,7 @@ use crate::heartbeat;
 use crate::hrana::socket::Upgrade;
 use crate::limits::Limits;
 use crate::node::Node;
+use crate::refusal::Refusal;
 use crate::repoll::repolling;
 use crate::rqlite::foreign_keys::ConnectionSettings;
 use crate::service::Service;
@@ -47,7 +48,7 @@ pub fn is_http(first: u8) -> bool {
 /// The HTTP server of a node.
 pub struct Server<N: Node> {
     service: Arc<Service<N>>,
-    /// The shutdown signal, to which every connection subscribes.
+    /// The shutdown signal, to which every admitted connection subscribes.
     is_ending: watch::Sender<bool>,
     heartbeats: heartbeat::Connections,
 }
@@ -102,12 +103,13 @@ impl<N: Node> Server<N> {
         reset: Arc<AtomicBool>,
     ) {
         let limits = &self.service.options.limits;
+        let (admission, mut is_ending) = self.admit();
         let deliveries = Arc::new(Deliveries::new(reset));
         let has_heartbeats = Arc::new(AtomicBool::new(false));
         let stream = heartbeat::Sender::new(
             Connection::new(received, stream, limits.patience, Arc::clone(&deliveries)),
             Arc::clone(&has_heartbeats),
-            self.is_ending.subscribe(),
+            is_ending.clone(),
         );
         let stream = TokioIo::new(heartbeat::SharedSender::new(
             stream,
@@ -126,7 +128,12 @@ impl<N: Node> Server<N> {
                 &upgrade,
             );
             Arc::clone(&self.service)
-                .answer(request, caller.clone(), Arc::clone(&foreign_keys))
+                .answer(
+                    request,
+                    caller.clone(),
+                    Arc::clone(&foreign_keys),
+                    admission.clone(),
+                )
                 .map_ok(move |mut response| {
                     *upgrade.lock() = response.extensions_mut().remove();
                     outgoing.send(response)
@@ -136,11 +143,11 @@ impl<N: Node> Server<N> {
             http1::Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(limits.head)
+                .keep_alive(admission.is_ok())
                 .max_buf_size(HEAD_BYTES)
                 .serve_connection(stream, service)
                 .with_upgrades()
         );
-        let mut is_ending = self.is_ending.subscribe();
         let end = async { is_ending.wait_for(|is_ending| *is_ending).await.is_ok() };
         let ended = tokio::select! {
             ended = repolling(connection.as_mut()) => Ok(ended),
@@ -148,7 +155,7 @@ impl<N: Node> Server<N> {
                 log::warn!("request aborted: the node that forwarded it is lost, or has given it up");
                 return;
             }
-            _ = end => {
+            _ = end, if admission.is_ok() => {
                 connection.as_mut().graceful_shutdown();
                 tokio::time::timeout(limits.patience, connection).await
             }
@@ -170,6 +177,17 @@ impl<N: Node> Server<N> {
         }
     }
 
+    /// Returns whether a new connection may run requests, and its shutdown signal. A connection that arrives during the
+    /// shutdown gets a detached signal, so that [`end`](Self::end) does not wait for it.
+    fn admit(&self) -> (Result<(), Refusal>, watch::Receiver<bool>) {
+        // Subscribe before the check, so that `end` cannot miss an admitted connection.
+        let is_ending = self.is_ending.subscribe();
+        if self.is_ending() {
+            return (Err(Refusal::shutting_down()), watch::channel(true).1);
+        }
+        (Ok(()), is_ending)
+    }
+
     /// Sends the heartbeats that forwarding nodes expect, on connections whose tasks are blocked. A node whose statements
     /// can block its runtime calls this a few times per second, on another thread that has entered the runtime. Returns
     /// whether any connection has heartbeats.
@@ -182,6 +200,16 @@ impl<N: Node> Server<N> {
     pub fn large_allocation_notice(&self) -> impl Fn() + Send + Sync + use<N> {
         let connections = self.heartbeats.clone();
         move || connections.announce()
+    }
+
+    /// The number of requests that were accepted as queued writes, and have not been processed yet.
+    pub fn queued_requests(&self) -> u64 {
+        self.service.queue.pending()
+    }
+
+    /// Whether the [shutdown](Self::end) has begun. New connections then get status 503, and do not delay it.
+    pub fn is_ending(&self) -> bool {
+        *self.is_ending.borrow()
     }
 
     /// Shuts down gracefully: lets each connection finish its current request, closes idle streams, which rolls back

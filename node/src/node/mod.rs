@@ -48,7 +48,7 @@ use crate::replica::handle::Handle;
 pub use crate::sys::listener::Listener;
 use crate::web::Web;
 
-/// A stopping node lets HTTP clients finish their requests, until it has written nothing to any of them for this long.
+/// A stopping node finishes its HTTP requests and queued writes, until none has made progress for this long.
 const HTTP_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping leader waits for another node to take over.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -35,7 +35,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ferrolite_http::{Browsers, Compatibility, Options, Server};
 use ferrolite_socket::Socket;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use self::gate::Gate;
 use self::node_adapter::NodeAdapter;
@@ -50,6 +50,10 @@ use crate::users::{Caller, Users};
 /// The response to HTTP requests if the node has no server.
 pub(crate) const DISABLED: &str =
     "HTTP is disabled on this node; use a dqlite client, or start the node without --no-http";
+
+/// How long a stopping node waits for one batch of queued writes while the cluster has a leader. They have been acknowledged, and may
+/// have to wait for the write lock.
+const QUEUED_BATCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The validated settings of the HTTP server.
 pub(crate) struct Settings(Browsers, Compatibility);
@@ -134,7 +138,12 @@ impl Web {
         let (stream, caller) = Gate::new(&self.users, &received, socket, caller);
         let _present = self.handle.store.counters.http.enter();
         let reset = Arc::clone(&stream.reset);
-        let stream = self.written.on(stream);
+        // Refusals during the shutdown are no progress. Clients that keep reconnecting would prolong it forever.
+        let stream = if self.server.is_ending() {
+            Written::default().on(stream)
+        } else {
+            self.written.on(stream)
+        };
         self.server
             .serve_with_reset(received, stream, caller, reset)
             .await;
@@ -151,18 +160,29 @@ impl Web {
         probe::answer(head, || checks().iter().all(|it| it.problem.is_none()))
     }
 
-    /// Shuts down gracefully. Stops waiting if no connection writes anything for `idle_timeout`. Returns whether all
-    /// connections have finished.
+    /// Shuts down gracefully. Stops waiting if neither a response nor the write queue makes progress for `idle_timeout`, or for
+    /// [`QUEUED_BATCH_TIMEOUT`] if queued writes can still be committed. Returns whether both have finished.
     pub(crate) async fn end(&self, idle_timeout: Duration) -> bool {
         let mut ended = pin!(self.server.end());
+        let progress = || (self.written.bytes(), self.server.queued_requests());
+        let mut last_progress = Instant::now();
         loop {
-            let before = self.written.bytes();
+            let before = progress();
             if timeout(idle_timeout, ended.as_mut()).await.is_ok() {
                 return true;
             }
-            if self.written.bytes() == before {
-                return false;
+            let can_commit =
+                self.server.queued_requests() > 0 && self.handle.status().leader.is_some();
+            if progress() != before {
+                last_progress = Instant::now();
+            } else if !can_commit || last_progress.elapsed() >= QUEUED_BATCH_TIMEOUT {
+                break;
             }
         }
+        let requests = self.server.queued_requests();
+        if requests > 0 {
+            log::error!(requests; "queued writes may be lost: they were not committed before the shutdown");
+        }
+        false
     }
 }

@@ -8,5 +8,6 @@ mod listening;
 mod names;
 pub mod output_forms;
 mod settings;
+mod shutdown;
 mod statements;
 mod versions;

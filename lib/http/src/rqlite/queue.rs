@@ -89,6 +89,8 @@ impl Origin {
 pub(crate) struct Queue {
     items: mpsc::Sender<Item>,
     written: watch::Receiver<u64>,
+    /// The sequence number before that of the first request.
+    base: u64,
     /// The last sequence number issued, and the writer task's channels until that task is spawned.
     next: Mutex<(u64, Option<Start>)>,
 }
@@ -112,6 +114,7 @@ impl Queue {
         Self {
             items,
             written: last_written,
+            base: now,
             next: Mutex::new((now, Some(start))),
         }
     }
@@ -119,6 +122,12 @@ impl Queue {
     /// The sequence number up to which the queue has been processed.
     pub(crate) fn written(&self) -> u64 {
         *self.written.borrow()
+    }
+
+    /// The number of accepted requests that have not been processed.
+    pub(crate) fn pending(&self) -> u64 {
+        let processed = self.written().max(self.base);
+        self.next.lock().0 - processed
     }
 
     /// Waits until all accepted requests have been processed.

@@ -164,11 +164,13 @@ impl<N: Node> Service<N> {
         Ok(body)
     }
 
+    /// Answers a request. If its connection was denied `admission`, that refusal is the response.
     pub(crate) async fn answer(
         self: Arc<Self>,
         mut request: Request<Incoming>,
         caller: N::Caller,
         foreign_keys: Arc<ConnectionSettings>,
+        admission: Result<(), Refusal>,
     ) -> Result<Response<Body>, Infallible> {
         let uri = request.uri().clone();
         let mut target = if hrana::socket::is_handshake(request.headers()) {
@@ -197,6 +199,7 @@ impl<N: Node> Service<N> {
                 .guard
                 .check(&*self.node, request.method(), route, request.headers())
                 .and(routed)
+                .and(admission)
             {
                 Ok(()) if route == WEBSOCKET => hrana::socket::accept(request, &target.database),
                 Ok(()) => {

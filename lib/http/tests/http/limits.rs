@@ -188,28 +188,6 @@ async fn other_origins() {
     );
 }
 
-/// Shutdown finishes running requests and accepts no new ones.
-#[tokio::test]
-async fn graceful_end() {
-    let node = Mock::new(1, Leader::Unknown);
-    node.on("SELECT", Outcome::default());
-    let server = server(&node);
-    let mut busy = Client::of(&server).await;
-    let _idle = Client::of(&server).await;
-    let asked = tokio::spawn(async move { busy.ask("GET /db/query?q=SELECT", "").await });
-    let mut stream = connect(&server);
-    stream
-        .write_all(b"GET /livez HTTP/1.1\r\nHost: h\r\n\r\n")
-        .await
-        .unwrap();
-    stream.read_u8().await.unwrap();
-    let ending = tokio::spawn(async move { server.end().await });
-    tokio::task::yield_now().await;
-    node.set_leader(Leader::Here);
-    assert_eq!(asked.await.unwrap().status, 200);
-    ending.await.unwrap();
-}
-
 /// `curl` sends a large body only after `100 Continue`.
 #[tokio::test]
 async fn bodies_that_wait_to_be_asked_for() {

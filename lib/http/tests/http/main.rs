@@ -22,5 +22,6 @@ mod outcomes;
 mod page;
 mod queue;
 mod rqlite;
+mod shutdown;
 mod silence;
 mod socket;

@@ -80,12 +80,12 @@ async fn waiting_for_a_leader() {
             .status,
         503
     );
-    let ending = tokio::spawn(async move { server.end().await });
+    assert_eq!(server.queued_requests(), 1);
     node.set_leader(Leader::Here);
-    tokio::time::timeout(Duration::from_secs(10), ending)
+    tokio::time::timeout(Duration::from_secs(10), server.end())
         .await
-        .unwrap()
         .unwrap();
+    assert_eq!(server.queued_requests(), 0);
     assert_eq!(node.ran(), ["INSERT"]);
 }
 
