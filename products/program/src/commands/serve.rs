@@ -530,10 +530,12 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     notify::stopping("transferring leadership and checkpointing the databases");
     // A second signal skips the graceful shutdown. The next start recovers.
     tokio::select! {
-        stopped = node.shutdown() => stopped,
-        _ = terminate.recv() => Ok(()),
-        _ = interrupt.recv() => Ok(()),
+        stopped = node.shutdown() => return stopped,
+        _ = terminate.recv() => {}
+        _ = interrupt.recv() => {}
     }
+    log::warn!("second signal: stopping at once, without waiting for requests or queued writes");
+    Ok(())
 }
 
 /// Describes the node's state once it accepts connections.
