@@ -207,6 +207,12 @@ impl<N: Node> Server<N> {
         self.service.queue.pending()
     }
 
+    /// Refuses all further queued writes, including those of requests that are under way. Call this after giving up on
+    /// [`end`](Self::end), so that nothing is acknowledged that will not be written.
+    pub fn close_queue(&self) {
+        self.service.queue.close();
+    }
+
     /// Whether the [shutdown](Self::end) has begun. New connections then get status 503, and do not delay it.
     pub fn is_ending(&self) -> bool {
         *self.is_ending.borrow()

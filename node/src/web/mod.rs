@@ -9,6 +9,7 @@
 mod backup;
 mod changes;
 mod counter_metrics;
+mod drain;
 mod files;
 mod gate;
 mod memory;
@@ -28,14 +29,12 @@ mod session;
 mod webhook;
 
 use std::fmt;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_http::{Browsers, Compatibility, Options, Server};
 use ferrolite_socket::Socket;
-use tokio::time::{Instant, timeout};
 
 use self::gate::Gate;
 use self::node_adapter::NodeAdapter;
@@ -50,10 +49,6 @@ use crate::users::{Caller, Users};
 /// The response to HTTP requests if the node has no server.
 pub(crate) const DISABLED: &str =
     "HTTP is disabled on this node; use a dqlite client, or start the node without --no-http";
-
-/// How long a stopping node waits for one batch of queued writes while the cluster has a leader. They have been acknowledged, and may
-/// have to wait for the write lock.
-const QUEUED_BATCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The validated settings of the HTTP server.
 pub(crate) struct Settings(Browsers, Compatibility);
@@ -157,32 +152,24 @@ impl Web {
     /// The response to a cleartext request that begins with `head`, if it is a health [probe].
     pub(crate) fn probe(&self, head: &[u8]) -> Option<&'static [u8]> {
         let checks = || readiness::checks(&self.handle);
-        probe::answer(head, || checks().iter().all(|it| it.problem.is_none()))
+        probe::answer(head, || {
+            !self.server.is_ending() && checks().iter().all(|it| it.problem.is_none())
+        })
     }
 
-    /// Shuts down gracefully. Stops waiting if neither a response nor the write queue makes progress for `idle_timeout`, or for
-    /// [`QUEUED_BATCH_TIMEOUT`] if queued writes can still be committed. Returns whether both have finished.
+    /// Shuts down gracefully, within the limits of [`drain::wait`]. Returns whether all responses and queued writes have finished.
     pub(crate) async fn end(&self, idle_timeout: Duration) -> bool {
-        let mut ended = pin!(self.server.end());
-        let progress = || (self.written.bytes(), self.server.queued_requests());
-        let mut last_progress = Instant::now();
-        loop {
-            let before = progress();
-            if timeout(idle_timeout, ended.as_mut()).await.is_ok() {
-                return true;
-            }
-            let can_commit =
-                self.server.queued_requests() > 0 && self.handle.status().leader.is_some();
-            if progress() != before {
-                last_progress = Instant::now();
-            } else if !can_commit || last_progress.elapsed() >= QUEUED_BATCH_TIMEOUT {
-                break;
-            }
-        }
+        let sample = || drain::Sample {
+            response_bytes: self.written.bytes(),
+            queued_requests: self.server.queued_requests(),
+            has_leader: self.handle.status().leader.is_some(),
+        };
+        let is_drained = drain::wait(self.server.end(), idle_timeout, sample).await;
+        self.server.close_queue();
         let requests = self.server.queued_requests();
         if requests > 0 {
             log::error!(requests; "queued writes may be lost: they were not committed before the shutdown");
         }
-        false
+        is_drained
     }
 }

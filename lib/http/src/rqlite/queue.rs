@@ -91,8 +91,15 @@ pub(crate) struct Queue {
     written: watch::Receiver<u64>,
     /// The sequence number before that of the first request.
     base: u64,
-    /// The last sequence number issued, and the writer task's channels until that task is spawned.
-    next: Mutex<(u64, Option<Start>)>,
+    tail: Mutex<Tail>,
+}
+
+struct Tail {
+    /// The last sequence number issued.
+    number: u64,
+    /// The writer task's channels, until that task is spawned.
+    start: Option<Start>,
+    is_closed: bool,
 }
 
 struct Start {
@@ -115,7 +122,11 @@ impl Queue {
             items,
             written: last_written,
             base: now,
-            next: Mutex::new((now, Some(start))),
+            tail: Mutex::new(Tail {
+                number: now,
+                start: Some(start),
+                is_closed: false,
+            }),
         }
     }
 
@@ -127,14 +138,19 @@ impl Queue {
     /// The number of accepted requests that have not been processed.
     pub(crate) fn pending(&self) -> u64 {
         let processed = self.written().max(self.base);
-        self.next.lock().0 - processed
+        self.tail.lock().number - processed
+    }
+
+    /// Accepts no more requests.
+    pub(crate) fn close(&self) {
+        self.tail.lock().is_closed = true;
     }
 
     /// Waits until all accepted requests have been processed.
     pub(crate) async fn drain(&self) {
         let (last, is_unused) = {
-            let next = self.next.lock();
-            (next.0, next.1.is_some())
+            let tail = self.tail.lock();
+            (tail.number, tail.start.is_some())
         };
         if !is_unused {
             self.reach(last).await;
@@ -168,21 +184,24 @@ impl Queue {
         let slot =
             slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "queue closed"))?;
         // Holding the lock keeps the queue in sequence number order.
-        let mut next = self.next.lock();
-        if let Some(start) = next.1.take() {
+        let mut tail = self.tail.lock();
+        if tail.is_closed {
+            return Err(Refusal::shutting_down());
+        }
+        if let Some(start) = tail.start.take() {
             let (node, forwarder) = (Arc::clone(&service.node), Arc::clone(&service.forwarder));
             tokio::spawn(write_all(start, node, forwarder, service.memory.clone()));
         }
-        next.0 += 1;
+        tail.number += 1;
         slot.send(Item {
-            number: next.0,
+            number: tail.number,
             origin,
             statements,
             memory,
             is_stateful,
             failed,
         });
-        Ok(next.0)
+        Ok(tail.number)
     }
 }
 
@@ -308,7 +327,7 @@ pub(super) fn is_forwarded_batch(call: &Call) -> bool {
     call.headers.contains_key(FORWARDED) && !call.rights.read
 }
 
-/// Writes batches until the queue is closed.
+/// Writes batches until the queue is dropped.
 async fn write_all<N: Node>(
     mut start: Start,
     node: Arc<N>,

@@ -43,7 +43,7 @@ pub async fn add_users(admin: &Client, grants: &[(&str, &str, &str)]) {
     transaction.commit().await.unwrap();
 }
 
-async fn open(files: &Certificates, node: &Node) -> Socket {
+pub async fn open(files: &Certificates, node: &Node) -> Socket {
     let credentials = ClientCredentials::read(files.clone()).unwrap();
     let connection = credentials.connection_to(node.address()).unwrap();
     let stream = tokio::net::TcpStream::connect(node.address()).await;

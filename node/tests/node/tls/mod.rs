@@ -239,6 +239,15 @@ async fn one_certificate_for_all() {
     first.stop().await;
 }
 
+fn probe(address: &str, request: &str) -> String {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    write!(stream, "{request} HTTP/1.1\r\nHost: pod\r\n\r\n").unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    answer
+}
+
 /// Kubernetes probes use plain HTTP. They receive a status code, and nothing else is served in clear text.
 #[tokio::test(flavor = "multi_thread")]
 async fn probes_need_no_tls() {
@@ -246,14 +255,6 @@ async fn probes_need_no_tls() {
     let secure = |id| node(id, root.path()).certificates(issuer.node());
     let leader = secure(1).bootstrap().start().await.unwrap();
     let waiting = secure(2).start().await.unwrap();
-    let ask = |node: &Node, request: &str| {
-        let mut stream = TcpStream::connect(node.address()).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        write!(stream, "{request} HTTP/1.1\r\nHost: pod\r\n\r\n").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
-    };
     for (node, request, status) in [
         (&leader, "GET /livez", 200),
         (&leader, "GET /readyz?verbose", 200),
@@ -264,7 +265,7 @@ async fn probes_need_no_tls() {
         (&leader, "GET /readyz/../status", 400),
         (&leader, "POST /readyz", 400),
     ] {
-        let answer = ask(node, request);
+        let answer = probe(node.address(), request);
         assert!(
             answer.starts_with(&format!("HTTP/1.1 {status} ")),
             "{request}: {answer}"
@@ -275,6 +276,29 @@ async fn probes_need_no_tls() {
             "{request}: {answer}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stopping_node_fails_readiness_probes() {
+    let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
+    let builder = node(1, root.path()).certificates(issuer.node());
+    let node = builder.bootstrap().start().await.unwrap();
+    let address = node.address().to_owned();
+    let has_status = |status| probe(&address, "GET /readyz").starts_with(status);
+    assert!(has_status("HTTP/1.1 200"));
+    // An unfinished upload delays the shutdown.
+    let upload = identity::open(&issuer.client(), &node).await;
+    let head = b"POST /db/execute HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n";
+    upload.write_all(head).await.unwrap();
+    upload.read(&mut BytesMut::new()).await.unwrap();
+
+    let stopping = tokio::spawn(node.shutdown());
+    eventually("a failed probe", async || {
+        has_status("HTTP/1.1 503").then_some(())
+    })
+    .await;
+    drop(upload);
+    stopping.await.unwrap().unwrap();
 }
 
 /// A node with an unusable certificate fails at startup, and a TLS client of a node without certificates fails
