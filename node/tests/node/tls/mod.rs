@@ -255,6 +255,7 @@ async fn probes_need_no_tls() {
     let secure = |id| node(id, root.path()).certificates(issuer.node());
     let leader = secure(1).bootstrap().start().await.unwrap();
     let waiting = secure(2).start().await.unwrap();
+    eventually("serving", async || leader.is_serving().then_some(())).await;
     for (node, request, status) in [
         (&leader, "GET /livez", 200),
         (&leader, "GET /readyz?verbose", 200),
@@ -285,6 +286,7 @@ async fn a_stopping_node_fails_readiness_probes() {
     let node = builder.bootstrap().start().await.unwrap();
     let address = node.address().to_owned();
     let has_status = |status| probe(&address, "GET /readyz").starts_with(status);
+    eventually("serving", async || node.is_serving().then_some(())).await;
     assert!(has_status("HTTP/1.1 200"));
     // An unfinished upload delays the shutdown.
     let upload = identity::open(&issuer.client(), &node).await;
