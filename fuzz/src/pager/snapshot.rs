@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ferrolite_pager::{
-    CheckpointMark, PageFile, SnapshotSink, SnapshotSource, database_name, discard, file_name,
-    pending_install,
+    CheckpointMark, Directory, FileNames, PageFile, SnapshotSink, SnapshotSource, database_name,
+    discard, pending_install,
 };
 use ferrolite_wal::backend::MemBackend;
 
@@ -67,10 +67,11 @@ pub fn pager_snapshot(data: &[u8]) {
 
     let mark = CheckpointMark::open(&MemBackend::new()).expect("a mark in memory");
     let mark = Arc::new(mark);
+    let installed = FileNames::list(&Directory::at(&databases)).expect("one file per database");
     let files = list
         .into_iter()
         .map(|(name, pages)| {
-            let file = databases.join(file_name(&name).expect("it was a name"));
+            let file = databases.join(installed.get(&name).expect("the database has a file"));
             let file = PageFile::open_checked(&file, found_size, Arc::clone(&mark));
             let file = Arc::new(file.expect("it was installed"));
             for page_no in 1..=pages {
@@ -117,9 +118,10 @@ fn stream(root: &Path, tape: &mut Tape<'_>) -> (Vec<u8>, u32) {
     let source = root.join("source");
     std::fs::create_dir(&source).expect("room for a directory");
     let mut files = Vec::new();
+    let mut file_names = FileNames::default();
     for nth in 0..tape.byte() % 4 {
         let name = String::from_utf8_lossy(tape.piece(16)).into_owned();
-        let Ok(file) = file_name(&name) else {
+        let Ok(file) = file_names.assign(&name) else {
             continue;
         };
         assert_eq!(database_name(&file).as_deref(), Some(name.as_str()));
