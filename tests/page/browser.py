@@ -109,8 +109,28 @@ class Browser:
         self.call("Fetch.enable", handleAuthRequests=True)
 
     def open(self, url):
+        """Loads a page as the address bar does."""
+        self.navigate("Page.navigate", url=url)
+
+    def follow(self, url: str) -> None:
+        """Loads a page as a link in the current one does."""
+        self.navigate("Runtime.evaluate", expression=f"location = {json.dumps(url)}")
+
+    def navigate(self, method: str, **parameters: str) -> None:
+        """Sends a command and waits until the new page has loaded. Only events are reliable here: a navigation aborts pending calls."""
         self.problems, self.requests = [], []
-        self.call("Page.navigate", url=url)
+        self.send(method, **parameters)
+        deadline = time.monotonic() + PATIENCE_S
+        committed = False
+        while time.monotonic() < deadline:
+            event = self.next_message()
+            self.take(event)
+            if event.get("method") == "Page.frameNavigated":
+                frame = event["params"]["frame"]
+                committed |= "parentId" not in frame and frame["url"] != "about:blank"
+            elif event.get("method") == "Page.loadEventFired" and committed:
+                return
+        raise TimeoutError(f"never loaded: {parameters}; {self.problems}")
 
     def value(self, expression):
         """What an expression is in the page. A promise is waited for."""
