@@ -75,6 +75,7 @@ mod parallel;
 mod scratch;
 pub mod scrub;
 pub mod snapshot;
+pub mod state;
 mod sys;
 pub mod validate;
 pub mod verify;

@@ -26,7 +26,7 @@
 //! | 2 | a [`Delta`] against an earlier image of the page, if that saves at least a quarter over the other encodings |
 //!
 //! The reader rejects unknown versions, kinds and encodings. It validates every length, and verifies the checksum of
-//! every page that it returns, whatever the encoding.
+//! every page that it returns, whatever the encoding. The last frame of a transaction can hold its [`Transition`].
 //!
 //! # Deltas
 //!
@@ -81,6 +81,7 @@ mod part;
 mod read;
 #[cfg(test)]
 mod tests;
+mod transition;
 mod writer;
 
 pub use assembly::{Assembler, Committed};
@@ -88,6 +89,7 @@ pub use delta::{Delta, MAX_DEPTH};
 use page::decode_page;
 pub use part::{Frame, Part, PartHeader};
 pub use read::{page_at, resolve};
+pub use transition::{DatabaseState, Transition};
 pub use writer::{Base, PartWriter, Placed, Previous};
 
 #[doc(hidden)]

@@ -50,7 +50,31 @@ use crate::slot::SlotKind;
 /// - [`Error::Damaged`] if so much is missing that the log could not be opened.
 /// - The backend's error if the files cannot be listed or opened.
 pub fn log(backend: &dyn Backend) -> Result<LogReport, Error> {
-    crate::log::inspect(backend)
+    crate::log::inspect(backend, 0..0, &mut drop)
+}
+
+/// Passes the intact records with these indexes to `visit`, in the order in which they were written. A record supersedes
+/// all earlier ones from its index onwards.
+///
+/// # Errors
+/// See [`log`].
+pub fn records(
+    backend: &dyn Backend,
+    indexes: std::ops::Range<u64>,
+    visit: &mut dyn FnMut(crate::Record),
+) -> Result<(), Error> {
+    if !indexes.is_empty() {
+        crate::log::inspect(backend, indexes, visit)?;
+    }
+    Ok(())
+}
+
+/// Returns the [salt](crate::Log::salt) of a log, or `None` if the directory holds no log.
+///
+/// # Errors
+/// See [`log`].
+pub fn salt(backend: &dyn Backend) -> Result<Option<u64>, Error> {
+    crate::log::read_salt(backend)
 }
 
 /// Reads all copies in a slot file without modifying it. Returns `None` if the file does not exist.

@@ -60,7 +60,7 @@ mod scan;
 
 use append::Writer;
 use file_cache::FileCache;
-pub(crate) use inspect::inspect;
+pub(crate) use inspect::{inspect, read_salt};
 use map::Map;
 
 /// Options for [`Log::open`].
@@ -390,7 +390,15 @@ impl Log {
         self.failed.get_or_init(|| error).clone()
     }
 
-    fn durable_position(&self) -> u64 {
+    /// Returns the random number that distinguishes this log from all others.
+    #[must_use]
+    pub fn salt(&self) -> u64 {
+        self.salt
+    }
+
+    /// Returns the position in bytes up to which the log is durable. Unlike the last index, it never decreases.
+    #[must_use]
+    pub fn durable_position(&self) -> u64 {
         self.durable.load(Ordering::Acquire)
     }
 }

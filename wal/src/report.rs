@@ -46,6 +46,8 @@ pub struct LogReport {
     pub used_bytes: u64,
     /// Total size of the log's files in bytes, including those that recovery would remove.
     pub allocated_bytes: u64,
+    /// The [durable position](crate::Log::durable_position) that the log would have once it is opened.
+    pub end_position: u64,
     /// Size of the torn write that recovery would discard, in bytes.
     pub torn_bytes: u64,
     /// The corrupt entries that recovery would report.

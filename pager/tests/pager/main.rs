@@ -20,5 +20,6 @@ mod scrub;
 mod snapshot_changes;
 mod snapshot_install;
 mod snapshot_stream;
+mod state;
 mod validate;
 mod verify;

@@ -3,6 +3,7 @@
 use bytes::{Buf, Bytes};
 
 use super::delta::Delta;
+use super::transition::{TRANSITION_PAGE, Transition};
 use super::{
     ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_DELTAS, FLAG_LAST,
     FLAG_USER, FRAME_PREFIX_BYTES, KIND_TRANSACTION, PART_HEADER_BYTES, TransactionId, VERSION,
@@ -17,6 +18,7 @@ pub struct Part {
     header: PartHeader,
     frames: Vec<Frame>,
     user: Option<String>,
+    transition: Option<Transition>,
 }
 
 /// The supported encodings.
@@ -165,10 +167,23 @@ impl Part {
         if !rest.is_empty() {
             return Err(wrong("more bytes than declared"));
         }
+        let is_transition =
+            |it: &&Frame| (it.page_no, it.encoding) == (TRANSITION_PAGE, ENCODING_WHOLE);
+        let transition = pages
+            .last()
+            .filter(is_transition)
+            .and_then(|it| Transition::decode(&it.bytes));
+        if pages
+            .pop_if(|_| transition.is_some())
+            .is_some_and(|it| crc32fast::hash(&it.bytes) != it.crc)
+        {
+            return Err(wrong("the checksum of its states is wrong"));
+        }
         Ok(Self {
             header,
             frames: pages,
             user,
+            transition,
         })
     }
 
@@ -232,6 +247,12 @@ impl Part {
         self.user.as_deref()
     }
 
+    /// Returns the states before and after the transaction, if this is the last part and names them.
+    #[must_use]
+    pub fn transition(&self) -> Option<Transition> {
+        self.transition
+    }
+
     /// Returns the part's frames.
     pub fn frames(&self) -> impl ExactSizeIterator<Item = &Frame> + DoubleEndedIterator {
         self.frames.iter()
@@ -250,6 +271,12 @@ impl Frame {
     #[must_use]
     pub fn page_no(&self) -> u32 {
         self.page_no
+    }
+
+    /// Returns the CRC-32 of the decoded page.
+    #[must_use]
+    pub fn crc(&self) -> u32 {
+        self.crc
     }
 
     /// Returns the frame's encoding.

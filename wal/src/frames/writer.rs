@@ -3,6 +3,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::delta::{MAX_DEPTH, encode_into};
+use super::transition::{TRANSITION_PAGE, Transition};
 use super::{
     ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_DELTAS, FLAG_LAST,
     FLAG_USER, KIND_TRANSACTION, MAX_NAME_BYTES, PART_BYTES, PART_HEADER_BYTES, TransactionId,
@@ -265,6 +266,24 @@ impl PartWriter {
         let len = lz4_flex::block::compress_into(image, &mut self.compressed).ok();
         len.filter(|len| saves_a_quarter(*len, image.len()))
             .inspect(|_| self.incompressible = 0)
+    }
+
+    /// Names the states before and after the transaction. No page may follow.
+    #[must_use]
+    pub fn with_transition(mut self, transition: Transition) -> Self {
+        let bytes = transition.encode();
+        let len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+        for field in [
+            TRANSITION_PAGE,
+            crc32fast::hash(&bytes),
+            len,
+            ENCODING_WHOLE.into(),
+        ] {
+            self.buffer.put_u32_le(field);
+        }
+        self.buffer.put_slice(&bytes);
+        self.frames += 1;
+        self
     }
 
     /// Returns the last part, which commits the transaction with a database size of `db_size` pages.

@@ -3,17 +3,34 @@
 //! As in recovery, [`assemble`] decides which records are live and where a torn write starts. This module adds a pass
 //! over each segment that locates and describes the corruption.
 
+use std::ops::Range;
+
+use bytes::Bytes;
+
 use super::assemble::{Mode, RecoveredSegment, assemble};
-use super::marks::{HINT, MARK, open_hint};
+use super::marks::{HINT, MARK, open_hint, open_mark};
 use super::recovery::{Directory, SegmentFile, known_durable};
 use super::{DamagedRange, TermRun};
 use crate::backend::Backend;
 use crate::error::Error;
-use crate::record::{HEADER_BYTES, RecordAddress, RecordHeader};
+use crate::record::{HEADER_BYTES, Record, RecordAddress, RecordHeader};
 use crate::report::{Damage, LogReport, SegmentReport, SegmentState};
 use crate::segment::{HEADER_COPIES_AT, RECORDS_AT, SegmentHeader, segment_name};
 
-pub(crate) fn inspect(backend: &dyn Backend) -> Result<LogReport, Error> {
+pub(crate) fn read_salt(backend: &dyn Backend) -> Result<Option<u64>, Error> {
+    // The mark is enough, and opening every segment would take many file descriptors.
+    if let Some((_, mark)) = open_mark(backend)? {
+        return Ok(Some(mark.salt));
+    }
+    Ok(Directory::read(backend, |_, name| backend.open(name, false))?.salt)
+}
+
+/// Inspects the log, and passes its intact records with these indexes to `visit`.
+pub(crate) fn inspect(
+    backend: &dyn Backend,
+    indexes: Range<u64>,
+    visit: &mut dyn FnMut(Record),
+) -> Result<LogReport, Error> {
     let Directory {
         mark,
         first,
@@ -36,7 +53,20 @@ pub(crate) fn inspect(backend: &dyn Backend) -> Result<LogReport, Error> {
     }
     let lowest = segments.first().map_or(1, |segment| segment.number);
     let first = if mark.is_some() { first } else { lowest };
-    let mut show = |recovered: RecoveredSegment<'_>| walk.check_segment(&recovered);
+    let mut show = |recovered: RecoveredSegment<'_>| {
+        walk.check_segment(&recovered);
+        let found = recovered.found.iter();
+        for record in found.filter(|it| it.payload_ok && indexes.contains(&it.header.index)) {
+            let (header, start) = (record.header, (record.offset + HEADER_BYTES) as usize);
+            let payload = recovered.bytes.get(start..start + header.len as usize);
+            visit(Record {
+                index: header.index,
+                term: header.term,
+                kind: header.kind,
+                payload: Bytes::copy_from_slice(payload.unwrap_or_default()),
+            });
+        }
+    };
     let log = assemble(segments, first, salt, known, &mut Mode::Inspect(&mut show))?;
 
     walk.account(&log.obsolete, first, known);
@@ -62,6 +92,7 @@ pub(crate) fn inspect(backend: &dyn Backend) -> Result<LogReport, Error> {
         useless_files: stale,
         used_bytes,
         allocated_bytes,
+        end_position: log.durable.max(log.writer.end),
         torn_bytes: log.torn_bytes,
         damaged: log.map.damaged().to_vec(),
         damage: walk.damage,
