@@ -227,6 +227,23 @@ impl Raft {
         }
     }
 
+    /// Sends all peers a heartbeat now, if this node is the leader. Returns the round for
+    /// [`has_acknowledged`](Self::has_acknowledged).
+    pub fn probe_peers(&mut self, now: u64) -> u64 {
+        self.now = self.now.max(now);
+        if self.require_leader().is_ok() {
+            self.begin_round();
+        }
+        self.reads.round
+    }
+
+    /// Returns whether a node has responded since this leader began `round` of its current term. The leader itself has.
+    #[must_use]
+    pub fn has_acknowledged(&self, id: NodeId, round: u64) -> bool {
+        let progress = self.progress_of(id);
+        id == self.options.id || progress.is_some_and(|progress| progress.acked_round >= round)
+    }
+
     /// Starts a new heartbeat round that covers all queued reads.
     pub(crate) fn begin_round(&mut self) {
         self.heartbeat_at = self.now.saturating_add(self.options.heartbeat_ms);

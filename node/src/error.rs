@@ -93,6 +93,20 @@ pub enum Error {
     /// The node was stopped because its data conflicts with its cluster's, and refuses to start on that data again.
     #[error("{0}")]
     Fenced(String),
+    /// A file of the data directory is missing, or does not belong with the others.
+    #[error(
+        "cannot use the data directory {}: {reason}. {}",
+        .directory.display(),
+        replacement(*.id)
+    )]
+    Inconsistent {
+        /// The path of the data directory.
+        directory: PathBuf,
+        /// The node that owns it.
+        id: u64,
+        /// What is wrong with which file.
+        reason: String,
+    },
     /// Joining a cluster failed.
     #[error("cannot join the cluster through {servers}: {reason}")]
     Join {
@@ -121,6 +135,9 @@ pub enum Error {
     #[cfg(feature = "backup")]
     #[error(transparent)]
     BackupConflict(#[from] Box<ferrolite_backup::Conflict>),
+    /// A transaction in the backup builds on another state than the backup has.
+    #[error("cannot restore the backup: {0}; restore an earlier point in time")]
+    BackupMismatch(String),
     /// The backup does not yield a valid database.
     #[error("cannot restore the backup: {0}")]
     Unsound(&'static str),
@@ -153,6 +170,24 @@ pub enum Error {
     /// An internal invariant is violated. The node stops, because continuing could lose data.
     #[error("internal error, please report this bug: {0}")]
     Bug(&'static str),
+    /// A membership change was refused, because the cluster would have no quorum after it.
+    #[error(
+        "the change would leave no reachable majority: of the resulting voters {voters:?}, {unreachable:?} did not \
+         respond; start or remove those first, or override this check with --force (over HTTP, ?force)"
+    )]
+    NoMajority {
+        /// The voters after the change.
+        voters: Vec<u64>,
+        /// Those that did not respond.
+        unreachable: Vec<u64>,
+    },
+}
+
+fn replacement(id: u64) -> String {
+    format!(
+        "Put the right file back, or replace this node: run `ferrolite cluster remove {id}`, move the directory aside, and start the \
+         node with --join. If no other node has the data, restore a backup, or continue with what is left: ferrolite recover --accept-files"
+    )
 }
 
 fn hint(source: &std::io::Error) -> &'static str {
@@ -208,6 +243,25 @@ impl Error {
         }
     }
 
+    /// The remedy if a corrupt or foreign file keeps node `id` from starting, and this error does not name one itself.
+    #[must_use]
+    pub fn remedy(&self, id: u64) -> Option<String> {
+        let is_unusable = match self {
+            Self::Storage(ferrolite_wal::Error::WrongNode { .. }) => {
+                return Some(format!(
+                    "Check the node's ID and directory. {}",
+                    replacement(id)
+                ));
+            }
+            Self::Storage(error) | Self::Pages(ferrolite_pager::Error::Wal(error)) => {
+                error.is_damaged()
+            }
+            Self::Pages(error) => error.is_damaged(),
+            other => matches!(other, Self::Consensus(consensus::Error::InvalidRecovery(_))),
+        };
+        is_unusable.then(|| replacement(id))
+    }
+
     /// Whether a page of a database file is corrupt.
     pub(crate) fn is_rot(&self) -> bool {
         match self {
@@ -225,6 +279,18 @@ impl Error {
             _ if self.is_full() => true,
             Self::TransferFailed => true,
             _ => false,
+        }
+    }
+
+    pub(crate) fn inconsistent(
+        directory: &std::path::Path,
+        id: u64,
+        reason: impl Into<String>,
+    ) -> Self {
+        Self::Inconsistent {
+            directory: directory.to_owned(),
+            id,
+            reason: reason.into(),
         }
     }
 

@@ -41,6 +41,9 @@ pub struct Options {
     pub failure_domain: u64,
     /// Election weight. The node with the lowest weight is preferred as the leader.
     pub weight: u32,
+    /// Whether this node, as the leader, transfers leadership to a voter with a lower weight once that voter has been healthy and up
+    /// to date for ten seconds, or longer after a recent transfer. Default: off.
+    pub yield_leadership: bool,
     /// The number of voters that this node maintains as the leader, if there are enough nodes. Surplus voters are not
     /// demoted. An odd number is best: four tolerate no more failures than three. Use the same value on all nodes.
     /// Default: 3.
@@ -64,7 +67,7 @@ pub struct Options {
     pub idle_writer: Duration,
     /// Whether reads are served under a leader lease: without contacting other nodes, as long as no other leader can
     /// have been elected. This assumes that the rates of the voters' monotonic clocks differ by at most 1%, and that no
-    /// clock stops (as in a suspended virtual machine) for more than half a heartbeat. If off, a quorum confirms
+    /// clock stops (as in some paused virtual machines) for more than half a heartbeat. If off, a quorum confirms
     /// leadership once for each batch of concurrent reads. Default: on.
     pub read_lease: bool,
     /// A database that a follower has open for stale reads is closed after this long without a read. Default: 30 s.
@@ -167,6 +170,7 @@ impl Default for Options {
             latency: Duration::from_millis(10),
             failure_domain: 0,
             weight: 0,
+            yield_leadership: false,
             voters: VOTERS,
             standbys: STANDBYS,
             manage_roles: true,

@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ferrolite_wal::backend::{Backend, BackendFile, Layer, Layout};
+use ferrolite_wal::backend::{Backend, BackendFile, Layer, Layout, paths};
 
 use crate::blank::is_blank_page;
 use crate::checksums::CHECKSUMS_SUFFIX;
@@ -31,6 +31,8 @@ pub struct Directory {
     /// The prefix of all file names, which emulates a subdirectory in a backend that has none.
     prefix: String,
     layer: Layer,
+    /// The layers below `layer`, lowest first. They leave the contents unchanged.
+    observers: Vec<Layer>,
 }
 
 impl Directory {
@@ -46,6 +48,7 @@ impl Directory {
             is_real: true,
             prefix: String::new(),
             layer: Layer::default(),
+            observers: Vec::new(),
         }
     }
 
@@ -61,6 +64,7 @@ impl Directory {
             is_real: false,
             prefix: String::new(),
             layer: Layer::default(),
+            observers: Vec::new(),
         }
     }
 
@@ -73,6 +77,7 @@ impl Directory {
             is_real: false,
             prefix: String::new(),
             layer: Layer::default(),
+            observers: Vec::new(),
         }
     }
 
@@ -80,6 +85,18 @@ impl Directory {
     #[must_use]
     pub fn through(self, layer: Layer) -> Directory {
         Directory { layer, ..self }
+    }
+
+    /// Passes the stored files of this directory and its subdirectories through `observer`, which must not change their contents.
+    #[must_use]
+    pub fn observed_by(mut self, observer: Layer) -> Directory {
+        self.observers.push(observer);
+        self
+    }
+
+    fn layered(&self, stored: Arc<dyn BackendFile>, layout: Layout) -> Arc<dyn BackendFile> {
+        let layers = self.observers.iter().chain([&self.layer]);
+        layers.fold(stored, |file, layer| layer.file(file, layout))
     }
 
     pub(crate) fn layer(&self) -> &Layer {
@@ -90,7 +107,11 @@ impl Directory {
     #[must_use]
     pub fn subdirectory(&self, name: &str) -> Directory {
         if self.is_real {
-            return Directory::at(&self.path.join(name)).through(self.layer.clone());
+            return Directory {
+                layer: self.layer.clone(),
+                observers: self.observers.clone(),
+                ..Directory::at(&self.path.join(name))
+            };
         }
         Directory {
             path: self.path.join(name),
@@ -127,7 +148,7 @@ impl Directory {
         layout: Layout,
     ) -> Result<Option<Arc<dyn BackendFile>>, Error> {
         match self.backend.open(&self.own(name), false) {
-            Ok(file) => Ok(Some(self.layer.file(file, layout))),
+            Ok(file) => Ok(Some(self.layered(file, layout))),
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(e) => Err(Error::io("open", &self.path_of(name), e)),
         }
@@ -146,7 +167,7 @@ impl Directory {
     ) -> Result<Arc<dyn BackendFile>, Error> {
         self.backend
             .open(&self.own(name), true)
-            .map(|file| self.layer.file(file, layout))
+            .map(|file| self.layered(file, layout))
             .map_err(|e| Error::io("create", &self.path_of(name), e))
     }
 
@@ -190,7 +211,7 @@ impl Directory {
             .map_err(|e| Error::io("rename to", &self.path_of(to), e))
     }
 
-    /// Moves a file to another directory on the same file system, where it gets the name `to`.
+    /// Moves a file to another directory, where it gets the name `to`. Between file systems, a crash may leave it in both.
     pub(crate) fn move_to(&self, from: &str, other: &Directory, to: &str) -> Result<(), Error> {
         let result = if self.is_real && other.is_real {
             sys::entry_path(&self.path, from)
@@ -260,7 +281,7 @@ impl Directory {
         if !self.is_real {
             return Ok(());
         }
-        match sys::create_private_directory(&self.path) {
+        match paths::create_directory(&self.path) {
             Ok(()) => sync_parent(&self.path),
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => Ok(()),
             Err(e) => Err(Error::io("create directory", &self.path, e)),
@@ -273,6 +294,8 @@ impl Directory {
             return match fs::remove_dir_all(&self.path) {
                 Ok(()) => sync_parent(&self.path),
                 Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
+                // A mount point stays, empty.
+                Err(e) if e.kind() == io::ErrorKind::ResourceBusy => self.sync(),
                 Err(e) => Err(Error::io("remove directory", &self.path, e)),
             };
         }
@@ -318,11 +341,7 @@ pub(crate) fn is_corrupt_block(error: &io::Error) -> bool {
 }
 
 fn sync_parent(path: &Path) -> Result<(), Error> {
-    let parent = match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    };
-    Directory::at(parent).sync()
+    Directory::at(paths::parent(path)).sync()
 }
 
 /// A file system directory. It takes no lock, because the data directory as a whole is locked.
@@ -359,20 +378,19 @@ impl Backend for RealDirectory {
         if create {
             self.check()?;
         }
-        let file = sys::private_file_options()
-            .read(true)
-            .write(!self.is_read_only)
-            .create(create)
-            .truncate(false)
-            .open(sys::entry_path(&self.path, name)?)?;
+        let path = sys::entry_path(&self.path, name)?;
+        let file = match self.is_read_only {
+            true => File::open(path)?,
+            false => paths::open_file(&path, create)?,
+        };
         Ok(Arc::new(RealFile(Arc::new(file))))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.check()?;
-        fs::rename(
-            sys::entry_path(&self.path, from)?,
-            sys::entry_path(&self.path, to)?,
+        paths::replace(
+            &sys::entry_path(&self.path, from)?,
+            &sys::entry_path(&self.path, to)?,
         )
     }
 

@@ -42,6 +42,29 @@ tests:
       - {expr: 'count(ALERTS)', eval_time: 33m, exp_samples: []}
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 23h, exp_samples: []}
 
+  - name: an unhealthy node
+    interval: 1m
+    input_series:
+      - {series: 'ferrolite_unhealthy{job="ferrolite", instance="a"}', values: '1x10'}
+      - {series: 'ferrolite_unhealthy{job="ferrolite", instance="b"}', values: '0x10'}
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="FerroliteNodeUnhealthy", instance="a"}', value: 1}
+
+  - name: a state mismatch
+    interval: 1m
+    input_series:
+      - {series: 'ferrolite_state_mismatches_total{job="ferrolite", instance="a"}', values: '1x90'}
+      - {series: 'ferrolite_state_mismatches_total{job="ferrolite", instance="b"}', values: '0x90'}
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="FerroliteStateMismatch", instance="a"}', value: 1}
+      - {expr: 'count(ALERTS)', eval_time: 70m, exp_samples: []}
+
   - name: no leader
     interval: 1m
     input_series:

@@ -32,6 +32,14 @@ groups:
           summary: "The cluster has no leader and cannot accept writes"
           description: "Start the nodes that are down. If a majority of the voters is up, check their logs for connection errors."
 
+      - alert: FerroliteNodeUnhealthy
+        expr: ferrolite_unhealthy == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk or the threads of node {{ $labels.instance }} fail or hang"
+          description: "Its log and /readyz give the reason. Check the disk, and restart or replace the node."
+
       - alert: FerroliteNodeWithoutLeader
         expr: ferrolite_has_leader == 0 and on (job, cluster) max by (job, cluster) (ferrolite_has_leader) == 1
         for: 2m
@@ -112,6 +120,14 @@ groups:
         annotations:
           summary: "{{ $value }} corrupt pages on {{ $labels.instance }} have not been repaired"
           description: "No other node has supplied an intact copy. Check the disk and restore the database from a backup."
+
+      - alert: FerroliteStateMismatch
+        # A node that has just started can see a mismatch before its first scrape.
+        expr: ferrolite_state_mismatches_total > 0 unless ferrolite_state_mismatches_total == ferrolite_state_mismatches_total offset 1h
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} has seen a database with different states on the leader and a follower"
+          description: "Start all voters, so that a majority can decide. Then replace the node that stops; its log gives the steps."
 
       - alert: FerroliteDiskRots
         expr: increase(ferrolite_damaged_pages_total[1d]) > 0

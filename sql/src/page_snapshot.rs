@@ -102,7 +102,7 @@ impl PageSnapshot {
             From::File(database) => {
                 let at = u64::from(page_no - 1) * u64::from(database.view().page_size());
                 let read = || database.file().read_at(at, page);
-                let read = database.view().while_open(read);
+                let read = database.view().read_if_open(read);
                 let read = read.map_err(|_| Error::Closed)?;
                 read.map_err(|error| Error::io(&error.to_string()))? == page.len()
             }

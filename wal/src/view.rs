@@ -320,7 +320,7 @@ impl WalView {
     /// # Errors
     /// Returns [`ViewError::Closed`] if the view is closed, and [`ViewError::Read`] if a page cannot be read.
     pub fn read_at(&self, pos: u64, buf: &mut [u8]) -> Result<usize, ViewError> {
-        self.while_open(|| self.read_open(pos, buf))?
+        self.read_if_open(|| self.read_open(pos, buf))?
     }
 
     fn read_open(&self, mut pos: u64, buf: &mut [u8]) -> Result<usize, ViewError> {
@@ -461,7 +461,17 @@ impl WalView {
         }
     }
 
-    /// Closes the view after waiting for reads in progress. All later reads and writes fail with [`ViewError::Closed`].
+    /// Like [`while_open`](Self::while_open), but a read that hangs does not block [`close`](Self::close).
+    ///
+    /// # Errors
+    /// Returns [`ViewError::Closed`] if the view is closed before `read` returns, because the files may have changed under it.
+    pub fn read_if_open<T>(&self, read: impl FnOnce() -> T) -> Result<T, ViewError> {
+        self.while_open(|| ())?;
+        let result = read();
+        self.while_open(|| result)
+    }
+
+    /// Closes the view after waiting for [`while_open`](Self::while_open). All later reads and writes fail with [`ViewError::Closed`].
     pub fn close(&self) {
         *self.closed.write() = true;
         let mut frames = self.frames.lock();

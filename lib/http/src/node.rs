@@ -212,6 +212,11 @@ pub trait Node: Send + Sync + 'static {
     /// Removes a member from the cluster. Requires the leader.
     fn remove(&self, member: u64) -> impl Future<Output = Result<(), Failure>> + Send;
 
+    /// Like [`remove`](Self::remove), even if no majority of the remaining voters is reachable.
+    fn force_remove(&self, member: u64) -> impl Future<Output = Result<(), Failure>> + Send {
+        self.remove(member)
+    }
+
     /// Transfers leadership to the member `to`, or to any other member if `to` is `None`. Requires the leader.
     fn transfer(&self, to: Option<u64>) -> impl Future<Output = Result<(), Failure>> + Send;
 

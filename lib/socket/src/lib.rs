@@ -23,6 +23,7 @@ pub mod liveness;
 mod memory;
 mod raw;
 mod resetting;
+mod set;
 mod stream;
 mod sys;
 #[cfg(all(test, feature = "tls"))]
@@ -48,6 +49,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+pub use self::set::SocketSet;
 use crate::busy_poll::{Backoff, BusyPollPermit};
 pub use crate::memory::{InlineServer, MemoryStream};
 use crate::raw::{RawSocket, read_available};

@@ -10,7 +10,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -18,7 +18,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
 use crate::sys::tcp_table::{self, Endpoints, Window};
-use crate::{Registration, Socket, sys};
+use crate::{Registration, Socket, SocketSet, sys};
 
 /// How long a peer may acknowledge nothing.
 pub const TIMEOUT: Duration = Duration::from_secs(27);
@@ -61,7 +61,7 @@ pub fn is_enabled(stream: &TcpStream) -> bool {
 /// arrive. The kernel schedules no probe beyond the timeout, so the small steps also keep the probes frequent.
 #[derive(Debug)]
 pub struct StallWatch {
-    added: Mutex<Vec<Weak<Mutex<Registration>>>>,
+    added: SocketSet,
     state: Mutex<State>,
 }
 
@@ -92,7 +92,7 @@ impl Default for StallWatch {
             checked_at: Instant::now(),
         };
         Self {
-            added: Mutex::default(),
+            added: SocketSet::default(),
             state: Mutex::new(state),
         }
     }
@@ -108,13 +108,7 @@ impl StallWatch {
         if timeout.flatten() != Some(TIMEOUT) {
             return;
         }
-        let mut added = self.added.lock();
-        if added.len() == added.capacity() {
-            added.retain(|socket| socket.strong_count() > 0);
-            let open = added.len();
-            added.reserve(open);
-        }
-        added.push(Arc::downgrade(&socket.registration));
+        self.added.add(socket);
     }
 
     /// Adjusts the timeouts, and returns the delay until the next check. It blocks while it reads the kernel's table of
@@ -124,7 +118,7 @@ impl StallWatch {
     }
 
     fn check_at(&self, now: Instant) -> Duration {
-        let added = std::mem::take(&mut *self.added.lock());
+        let added = self.added.take();
         let mut state = self.state.lock();
         let previous = std::mem::replace(&mut state.checked_at, now);
         let connections = &mut state.connections;

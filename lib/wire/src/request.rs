@@ -55,6 +55,8 @@ mod kind {
 const DATABASES_STALE: u64 = 1;
 /// The STATUS flag that requests the statement statistics instead.
 const STATUS_STATEMENTS: u64 = 1;
+/// The ASSIGN and REMOVE flag that skips the check for a reachable majority.
+const MEMBERSHIP_FORCE: u64 = 1;
 /// The IMPORT flag that allows replacing an existing database.
 const IMPORT_REPLACE: u64 = 1;
 /// The PREPARE_IMPORT flag that allows replacing invalid bytes in text values.
@@ -309,6 +311,18 @@ pub enum Request {
     /// Requests the node's statement statistics. The response is [`Response::Status`](crate::Response::Status), from an earlier release
     /// with its status instead.
     Statements,
+    /// Like [`Assign`](Self::Assign), even if no majority of the resulting voters is reachable.
+    ForceAssign {
+        /// The node's id.
+        id: u64,
+        /// The new role.
+        role: Role,
+    },
+    /// Like [`Remove`](Self::Remove), even if no majority of the remaining voters is reachable.
+    ForceRemove {
+        /// The node's id.
+        id: u64,
+    },
 }
 
 /// Where a change feed starts.

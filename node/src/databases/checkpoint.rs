@@ -166,6 +166,9 @@ impl Checkpointer {
 
     /// Runs the dequeued job, if any, and then the periodic tasks that are due.
     pub(crate) fn step(&mut self, replica: &impl Completions<Outcome>) -> Next {
+        self.store
+            .checkpointer_steps
+            .fetch_add(1, Ordering::Relaxed);
         if let Some(job) = self.job.take() {
             let next = self.attempt(job, replica);
             if next != Next::Wait {
@@ -275,6 +278,7 @@ fn work(
             let done = follower_reads::redo(store, following, *to)?;
             // An incomplete transaction may hold the mark back, but an interrupted checkpoint has still been repeated.
             store.mark.settle_through(*to);
+            store.settle(done, |_| true)?;
             match store.examine(done) {
                 // The page will be repaired, and the databases checked again.
                 Err(error) if error.is_rot() => {
@@ -290,7 +294,7 @@ fn work(
             begin(store, *to)?;
             store.write_pages(store.mark.done(), *to, |_| true)?;
             // This has also repeated an interrupted checkpoint, even one that failed earlier for lack of space.
-            store.mark.settle_through(*to);
+            store.settle(*to, |_| true)?;
             Some(Outcome::TakenOver { term: *term })
         }
         Job::Checkpoint {

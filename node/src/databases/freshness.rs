@@ -21,6 +21,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::messages::SUPPORTS_FRESHNESS;
+use crate::sys::clock::SuspendDetector;
 
 /// Maximum number of outstanding queries, and of remembered responses. The oldest are dropped first.
 const MAX_QUERIES: usize = 64;
@@ -36,6 +37,7 @@ struct State {
     known: VecDeque<(Instant, Index)>,
     /// The capabilities of the peers that have connected.
     capabilities: HashMap<NodeId, u16>,
+    suspends: SuspendDetector,
 }
 
 impl State {
@@ -79,6 +81,7 @@ impl Freshness {
                 asked: VecDeque::new(),
                 known: VecDeque::new(),
                 capabilities: HashMap::new(),
+                suspends: SuspendDetector::new(),
             }),
             answers: watch::Sender::new(0),
         }
@@ -154,7 +157,11 @@ impl Freshness {
 
     /// The latest known time at which the state applied up to `applied` was current.
     pub(crate) fn as_of(&self, applied: Index) -> Option<Instant> {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
+        if state.suspends.has_resumed() {
+            state.asked.clear();
+            state.known.clear();
+        }
         let mut known = state.known.iter().rev();
         known
             .find(|(_, commit)| *commit <= applied)

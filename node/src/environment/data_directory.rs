@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ferrolite_pager::Directory;
 use ferrolite_wal::backend::{Backend, DirBackend, Layer, Layout};
 
+use super::monitor::DiskMonitor;
 use super::{Disk, Environment, Space};
 use crate::environment::encryption;
 use crate::error::Error;
@@ -80,11 +81,24 @@ impl DataDirectory {
     }
 }
 
+/// Whether this is the name of a metadata file, a log segment or a snapshot of dqlite.
+pub(crate) fn is_dqlite_file(name: &str) -> bool {
+    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    match name.split('-').collect::<Vec<_>>()[..] {
+        ["metadata1" | "metadata2"] => true,
+        ["open", number] => is_number(number),
+        ["snapshot", term, index, time] => [term, index, time].into_iter().all(is_number),
+        [first, last] => is_number(first) && is_number(last),
+        _ => false,
+    }
+}
+
 impl Environment {
     /// Stores all files through `layer`. This is the only place where a node's files get their encryption.
     pub(crate) fn through(mut self, layer: &Layer) -> Self {
         self.disk = Arc::new(LayeredDisk {
             stored: self.disk,
+            monitor: Arc::default(),
             layer: layer.clone(),
         });
         self
@@ -94,7 +108,19 @@ impl Environment {
 #[derive(Debug)]
 struct LayeredDisk {
     stored: Arc<dyn Disk>,
+    monitor: Arc<DiskMonitor>,
     layer: Layer,
+}
+
+impl LayeredDisk {
+    fn observer(&self) -> Layer {
+        Layer::new(self.monitor())
+    }
+
+    fn layered(&self, stored: Arc<dyn Backend>, layout: Layout) -> Arc<dyn Backend> {
+        let observed = self.observer().directory(stored, layout);
+        self.layer.directory(observed, layout)
+    }
 }
 
 impl Disk for LayeredDisk {
@@ -103,23 +129,24 @@ impl Disk for LayeredDisk {
     }
 
     fn root(&self) -> Arc<dyn Backend> {
-        self.layer.directory(self.stored.root(), Layout::Records)
+        self.layered(self.stored.root(), Layout::Records)
     }
 
     fn part(&self, name: &str) -> Result<Arc<dyn Backend>, Error> {
-        Ok(self
-            .layer
-            .directory(self.stored.part(name)?, Layout::Records))
+        Ok(self.layered(self.stored.part(name)?, Layout::Records))
     }
 
     fn temporary_part(&self, name: &str) -> Result<Arc<dyn Backend>, Error> {
-        Ok(self
-            .layer
-            .directory(self.stored.part(name)?, Layout::TEMPORARY))
+        Ok(self.layered(self.stored.part(name)?, Layout::TEMPORARY))
     }
 
     fn pages(&self) -> Directory {
-        self.stored.pages().through(self.layer.clone())
+        let observed = self.stored.pages().observed_by(self.observer());
+        observed.through(self.layer.clone())
+    }
+
+    fn monitor(&self) -> Arc<DiskMonitor> {
+        Arc::clone(&self.monitor)
     }
 
     fn layer(&self) -> Layer {

@@ -11,6 +11,7 @@ pub mod encryption;
 #[path = "encryption/disabled.rs"]
 pub(crate) mod encryption;
 pub(crate) mod machine;
+pub(crate) mod monitor;
 
 use std::fmt;
 use std::future::pending;
@@ -23,6 +24,7 @@ use ferrolite_wal::backend::{Backend, DirBackend, Layer};
 use tokio::time::Instant;
 
 use crate::error::Error;
+use crate::scheduling::threads::run_on_worker;
 use crate::sys;
 
 /// The file that identifies the owner of a data directory. If it is missing, the directory was deleted.
@@ -83,6 +85,11 @@ pub(crate) trait Disk: fmt::Debug + Send + Sync {
         Layer::default()
     }
 
+    /// The observer of all these files.
+    fn monitor(&self) -> Arc<monitor::DiskMonitor> {
+        Arc::default()
+    }
+
     /// Whether the directory still exists. Returns true if that cannot be determined.
     fn exists(&self) -> bool {
         true
@@ -97,7 +104,7 @@ pub(crate) trait Clock: fmt::Debug + Send + Sync {
     /// Milliseconds since the node started, rounded down.
     fn now_ms(&self) -> u64;
 
-    /// Converts a time of this clock to an `Instant`.
+    /// Converts a past time of this clock to an `Instant`.
     fn instant(&self, ms: u64) -> Instant;
 }
 
@@ -121,6 +128,19 @@ pub(crate) enum Workers {
 #[derive(Debug)]
 pub(crate) struct Panicked(String);
 
+impl From<&(dyn std::any::Any + Send)> for Panicked {
+    fn from(panic: &(dyn std::any::Any + Send)) -> Self {
+        let message = panic
+            .downcast_ref::<String>()
+            .map(String::as_str)
+            .or_else(|| panic.downcast_ref::<&str>().copied());
+        Self(format!(
+            "it panicked with the message {:?}",
+            message.unwrap_or_default()
+        ))
+    }
+}
+
 impl fmt::Display for Panicked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
@@ -135,9 +155,9 @@ impl Workers {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Panicked> {
         match self {
-            Self::Threads => match tokio::task::spawn_blocking(work).await {
-                Err(error) if error.is_cancelled() => pending().await,
-                done => done.map_err(|error| Panicked(error.to_string())),
+            Self::Threads => match run_on_worker(work).await {
+                None => pending().await,
+                Some(done) => done.map_err(|panic| Panicked::from(&*panic)),
             },
             #[cfg(feature = "simulation")]
             Self::Caller => std::panic::catch_unwind(std::panic::AssertUnwindSafe(work))
@@ -185,7 +205,7 @@ impl Environment {
         Ok(Self {
             disk: Arc::new(SystemDisk::open(path)?),
             clock: Arc::new(SystemClock {
-                start: Instant::now(),
+                start: sys::clock::now(),
             }),
             random: Arc::new(SystemRandom),
             engine: None,
@@ -242,19 +262,22 @@ impl Disk for SystemDisk {
     }
 }
 
-/// The system's monotonic clock.
+/// The system's [clock](sys::clock).
 #[derive(Debug)]
 struct SystemClock {
-    start: Instant,
+    start: Duration,
 }
 
 impl Clock for SystemClock {
     fn now_ms(&self) -> u64 {
-        u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
+        let elapsed = sys::clock::now().saturating_sub(self.start);
+        u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
     }
 
     fn instant(&self, ms: u64) -> Instant {
-        self.start + Duration::from_millis(ms)
+        let now = Instant::now();
+        let ago = sys::clock::now().saturating_sub(self.start + Duration::from_millis(ms));
+        now.checked_sub(ago).unwrap_or(now)
     }
 }
 

@@ -23,8 +23,9 @@ use crate::users::{self, Need};
 /// How often a waiting request checks whether its client has cancelled it.
 const DISCONNECT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The status fields that need no authentication. Nodes use them to discover each other.
-const PUBLIC_FIELDS: [&str; 7] = [
+const PUBLIC_FIELDS: [&str; 8] = [
     "id",
+    "instance",
     "role",
     "non_voter",
     "leads",
@@ -45,6 +46,10 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 impl Connection {
     pub(super) async fn administer(&mut self, request: Request) -> Result<Response, Failure> {
         let handle = &self.context.handle;
+        let is_forced = matches!(
+            request,
+            Request::ForceAssign { .. } | Request::ForceRemove { .. }
+        );
         Ok(match request {
             Request::Leader => {
                 let (id, address) = handle.status().leader.unwrap_or_default();
@@ -83,16 +88,17 @@ impl Connection {
                         return Err(Failure::new(ErrorCode::MISUSE, fault));
                     }
                 }
-                self.change(Change::Add(Member::new(id, Role::Spare, address)))
+                self.change(Change::Add(Member::new(id, Role::Spare, address)), false)
                     .await?;
                 Response::Empty
             }
-            Request::Assign { id, role } => {
-                self.assign(id, role).await?;
+            Request::Assign { id, role } | Request::ForceAssign { id, role } => {
+                let role = consensus_role(role);
+                self.change(Change::SetRole { id, role }, is_forced).await?;
                 Response::Empty
             }
-            Request::Remove { id } => {
-                self.change(Change::Remove { id }).await?;
+            Request::Remove { id } | Request::ForceRemove { id } => {
+                self.change(Change::Remove { id }, is_forced).await?;
                 Response::Empty
             }
             Request::Transfer { id } => {
@@ -120,17 +126,10 @@ impl Connection {
         })
     }
 
-    /// Assigns a role. A spare has no log, so it becomes a standby first and a voter once it has caught up. The replica
-    /// waits for that.
-    async fn assign(&self, id: u64, role: ferrolite_wire::Role) -> Result<(), Failure> {
-        let role = consensus_role(role);
-        self.change(Change::SetRole { id, role }).await
-    }
-
     /// Changes the membership, unless the client cancels the request first.
-    async fn change(&self, change: Change) -> Result<(), Failure> {
+    async fn change(&self, change: Change, is_forced: bool) -> Result<(), Failure> {
         tokio::select! {
-            changed = self.context.handle.change(change) => Ok(changed?),
+            changed = self.context.handle.change_with_force(change, is_forced) => Ok(changed?),
             () = client_cancelled(&self.interrupts) => Err(Failure::new(
                 ErrorCode::INTERRUPT,
                 "interrupted; completed steps of the membership change remain in effect",
@@ -199,7 +198,14 @@ impl Connection {
             })
         });
         let (leader_id, leader_address) = status.leader.clone().unwrap_or_default();
+        let store = &self.context.handle.store;
+        let (run, mismatches) = (
+            store.run(),
+            store.counters.state_mismatches.load(Ordering::Relaxed),
+        );
         let mut state = serde_json::json!({
+            "instance": { "directory": run.directory, "process": run.process },
+            "state_mismatches": { "total": mismatches, "blocking": status.has_mismatch },
             "version": env!("CARGO_PKG_VERSION"),
             "peer_versions": self.context.handle.peer_versions.of(status.configuration.as_ref()),
             "id": self.context.handle.id,
@@ -236,6 +242,11 @@ impl Connection {
                 "encryption".to_owned(),
                 encryption.to_json(self.context.has_plain_backup),
             );
+        }
+        if let (Some(state), Some(fault)) =
+            (state.as_object_mut(), self.context.handle.vitals.fault())
+        {
+            state.insert("unhealthy".to_owned(), fault.to_string().into());
         }
         for pointer in ERROR_TEXTS.into_iter().filter(|_| !rights.cluster) {
             if let Some(text) = state.pointer_mut(pointer).filter(|text| text.is_string()) {

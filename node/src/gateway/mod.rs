@@ -35,6 +35,7 @@ mod watch;
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -82,6 +83,7 @@ pub(crate) async fn serve(
     socket: Socket,
     caller: Caller,
 ) {
+    context.handle.vitals.sockets.add(&socket);
     let opened = Connection::new(context, version, received, socket.into(), caller);
     serve_connection(opened, &senders).await;
 }
@@ -105,10 +107,19 @@ pub(crate) async fn serve_in_process(
         is_local: true,
         ..Caller::default()
     };
+    let node = Arc::clone(&context.handle.node);
+    node.vitals
+        .has_functions
+        .fetch_or(functions.is_some(), Ordering::Relaxed);
     let transport = Transport::Memory(stream);
     let mut opened = Connection::new(context, Version::One, BytesMut::new(), transport, caller);
     opened.0.functions = functions;
-    serve_connection(opened, &senders).await;
+    let served = pin!(serve_connection(opened, &senders));
+    tokio::select! {
+        biased;
+        () = served => {}
+        () = node.vitals.disconnect.notified() => {}
+    }
 }
 
 async fn serve_connection(

@@ -264,7 +264,7 @@ impl NodeBuilder {
         self
     }
 
-    /// [Encrypts](encryption) everything that the node stores. An unencrypted directory is converted before the node starts, and a new
+    /// [Encrypts](crate::encryption) everything that the node stores. An unencrypted directory is converted before the node starts, and a new
     /// first key of the source replaces the previous one.
     #[cfg(feature = "encryption")]
     pub fn encryption_key(mut self, key: encryption::KeySource) -> Self {
@@ -297,7 +297,10 @@ impl NodeBuilder {
     pub async fn start(self) -> Result<Node, Error> {
         let node = self.begin(Box::new(Environment::system))?;
         match node.wait_until_ready(&self).await {
-            Ok(()) => Ok(node),
+            Ok(()) => {
+                node.watch_removal(&self, None);
+                Ok(node)
+            }
             Err(error) => {
                 // Only the error that prevented the start is of interest.
                 drop(node.end(false).await);
@@ -331,9 +334,8 @@ impl NodeBuilder {
         });
         // A closed channel means that the node has stopped.
         let _ = decided.recv();
-        if self.must_join(&node) {
-            node.in_background(Joining::of(&node, &self).retry_until_joined());
-        }
+        let joining = self.must_join(&node).then(|| Joining::of(&node, &self));
+        node.watch_removal(&self, joining);
         Ok(node)
     }
 

@@ -26,6 +26,7 @@ use crate::replica::work_queue::WorkQueue;
 use crate::replica::{self, Bootstrap, Driver, Replica};
 use crate::scheduling::io_watchdog::IoWatchdog;
 use crate::scheduling::permits::WorkerPermits;
+use crate::scheduling::threads::ThreadPlan;
 use crate::storage;
 use crate::storage::log_writer::Work;
 
@@ -88,6 +89,7 @@ impl NodeCore {
             registry,
             peer_versions: Default::default(),
             drain: Default::default(),
+            vitals: Default::default(),
             spare_inbox: Default::default(),
             checks_addresses: Default::default(),
             following: Arc::new(FollowerReads::new(options.stale_idle)),
@@ -107,7 +109,11 @@ impl NodeCore {
             driver: Arc::new(Driver::new(Arc::clone(&node.lease))),
             status,
             workers,
-            places: Arc::new(WorkerPermits::new(options.network_threads)),
+            places: Arc::new(WorkerPermits::new(
+                options.network_threads,
+                ThreadPlan::new(options).workers,
+                &node.store.memory.account,
+            )),
             io_watchdog: IoWatchdog::default(),
         };
         let replica = Replica::new(replica::Parts {

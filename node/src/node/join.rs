@@ -45,7 +45,7 @@ pub(super) struct Joining {
 }
 
 /// Why an attempt to join has failed.
-enum Failed {
+pub(super) enum Failed {
     /// The cluster has no leader or is busy, and has not added the node.
     Transient(Error),
     Refused(Error),
@@ -204,12 +204,16 @@ impl Joining {
     ///
     /// # Errors
     /// Returns an error if no server responds or the cluster rejects the node.
-    async fn join(&self) -> Result<(), Failed> {
+    pub(super) async fn join(&self) -> Result<(), Failed> {
         let failed = |error: ferrolite_client::Error| match error.is_retryable() {
             true => Failed::Transient(self.refused(error.to_string()).into()),
             false => self.refused(error.to_string()),
         };
         let client = self.connect().await.map_err(failed)?;
+        if self.is_other_cluster(&client).await.map_err(failed)? {
+            let reason = "this data directory belongs to another cluster; join with an empty one";
+            return Err(self.refused(reason.to_owned()));
+        }
         let members = client.cluster().await.map_err(failed)?;
         let known = members.iter().find(|member| member.id == self.id);
         if known.is_some_and(|known| known.role == Role::Voter) {
@@ -250,6 +254,16 @@ impl Joining {
             self.wait_for_leader(own.role).await;
         }
         Ok(())
+    }
+
+    async fn is_other_cluster(&self, client: &Client) -> Result<bool, ferrolite_client::Error> {
+        let own = self.handle.status.borrow().cluster;
+        if own == 0 {
+            return Ok(false);
+        }
+        let state: Value = serde_json::from_str(&client.status().await?).unwrap_or_default();
+        let theirs = state.get("cluster").and_then(Value::as_str);
+        Ok(theirs.is_some_and(|theirs| theirs != format!("{own:032x}")))
     }
 
     /// Waits a limited time until this node, which the leader lists with `role`, follows the leader.

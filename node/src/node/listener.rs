@@ -263,6 +263,7 @@ impl Services {
                         }
                     }
                     drop(late);
+                    self.context.handle.vitals.sockets.add(&socket);
                     web.serve(received.freeze(), socket, caller).await;
                 }
             }

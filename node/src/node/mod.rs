@@ -13,6 +13,7 @@
 mod advertised;
 mod builder;
 mod clients;
+mod copy_check;
 pub(crate) mod core;
 mod discovery;
 mod handshake;
@@ -22,9 +23,11 @@ mod overdue_heartbeats;
 mod peer;
 mod pending_promotions;
 mod rediscovery;
+mod removal;
 mod single_voter;
 mod spare;
 mod start;
+mod watchdog;
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -45,6 +48,7 @@ use crate::error::Error;
 use crate::peers::{Addresses, Connector};
 use crate::replica::event::{Event, Status};
 use crate::replica::handle::Handle;
+use crate::scheduling::threads::ThreadPlan;
 pub use crate::sys::listener::Listener;
 use crate::web::Web;
 
@@ -100,13 +104,9 @@ pub struct Node {
 struct Network(Option<Runtime>);
 
 impl Network {
-    fn new(threads: usize) -> Result<Self, Error> {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(threads.max(1))
-            .thread_name("ferrolite-net")
-            .thread_stack_size(crate::environment::machine::sql_stack_bytes())
-            .enable_all()
-            .build()
+    fn new(threads: ThreadPlan) -> Result<Self, Error> {
+        let runtime = threads
+            .start()
             .map_err(|error| Error::io("starting the network threads", error))?;
         Ok(Self(Some(runtime)))
     }

@@ -1,6 +1,7 @@
 //! The thread that sends clients their heartbeats while a statement or the disk blocks the network threads.
 //!
 //! It runs no SQL and accesses no file. Requests do not wake it; it polls, and more slowly while the node is idle.
+//! It also runs the [watchdog](super::watchdog).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use ferrolite_wire::heartbeat::INTERVAL;
 
+use super::watchdog::Watchdog;
 use crate::gateway::HeartbeatSenders;
 use crate::replica::handle::Handle;
 use crate::web::Web;
@@ -29,7 +31,9 @@ pub(super) fn run(
     let _inside = runtime.enter();
     let is_probing = Arc::new(AtomicBool::new(false));
     let mut pause = INTERVAL;
+    let mut watchdog = Watchdog::default();
     while stop.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+        watchdog.poll(handle);
         let is_stalled = is_probing.load(Ordering::Relaxed);
         let is_occupied = is_stalled || handle.io_watchdog.call(runtime);
         if is_occupied && !is_stalled {

@@ -4,11 +4,6 @@
 //! another's new address and no election can begin. A node that was started with `--join` therefore queries those
 //! addresses, even if it has long been a member. It is enough for one node to find the others, since they learn its
 //! address from it. The log also suggests this remedy, with the command.
-//!
-//! The cluster may also have continued without this node. A removed node is never notified, because the entry that
-//! removes it is sent only to the remaining members. The node therefore requests the list of members, as any client
-//! can. It omits the request if that would bypass the application's dial function: the members' addresses then belong to
-//! the application, which may not expect such a connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,8 +22,6 @@ pub(crate) const INITIAL_DELAY_TIMEOUTS: u32 = 4;
 const MAX_DELAY_FACTOR: u32 = 4;
 /// Timeout for a server to report its id.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for finding the other members' leader and fetching the list of members from it.
-const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this many searches without a leader, advice is logged.
 const SEARCHES_BEFORE_ADVICE: u32 = 2;
 
@@ -40,8 +33,6 @@ pub(crate) struct Rediscovery {
     pub(crate) servers: Vec<String>,
     /// The client configurations to try, in order of preference.
     pub(crate) clients: Vec<Builder>,
-    /// Whether `clients` may connect to the members' addresses.
-    pub(crate) may_ask_members: bool,
     /// The command that starts this node, as far as it is known here.
     pub(crate) command: String,
     /// The delay before the first search.
@@ -57,7 +48,7 @@ impl Rediscovery {
             if status.wait_for(lacks_leader).await.is_err() {
                 return;
             }
-            let (mut searches, mut is_removed) = (0, false);
+            let mut searches = 0;
             loop {
                 let time_limit = self.time_limit * (searches + 1).min(MAX_DELAY_FACTOR);
                 let found = status.wait_for(|status| status.leader.is_some());
@@ -66,18 +57,11 @@ impl Rediscovery {
                     Ok(Err(_)) => return,
                     Err(_) => {}
                 }
-                if is_removed {
-                    continue;
-                }
                 self.search().await;
                 searches = searches.saturating_add(1);
-                is_removed = self.may_ask_members && self.is_removed().await;
-                if is_removed {
-                    log::warn!(
-                        directory:% = self.handle.store.space.directory().display();
-                        "this node was removed from its cluster; you can stop it and delete its data directory"
-                    );
-                } else if searches == SEARCHES_BEFORE_ADVICE {
+                if searches == SEARCHES_BEFORE_ADVICE
+                    && !*self.handle.spare_inbox.is_unlisted.borrow()
+                {
                     self.advise();
                 }
             }
@@ -114,28 +98,6 @@ impl Rediscovery {
         let members = status.configuration.iter().flat_map(|all| all.members());
         let others = members.filter(|member| member.id != self.handle.id);
         others.cloned().collect()
-    }
-
-    /// Whether the known members have a leader, and its configuration no longer includes this node.
-    async fn is_removed(&self) -> bool {
-        let others = self.others();
-        for way in self.clients.iter().cloned() {
-            let addresses = others.iter().map(|member| member.address.clone());
-            let way = way.servers(addresses).connect_timeout(ANSWER_TIMEOUT);
-            let asked = async { way.connect().await?.cluster().await };
-            if let Ok(Ok(members)) = timeout(MEMBERSHIP_TIMEOUT, asked).await {
-                // Another cluster may have taken over their addresses.
-                let is_known = |id, address: &str| {
-                    let mut others = others.iter();
-                    others.any(|other| other.id == id && other.address == address)
-                };
-                return members.iter().all(|member| member.id != self.handle.id)
-                    && members
-                        .iter()
-                        .any(|member| is_known(member.id, &member.address));
-            }
-        }
-        false
     }
 
     fn advise(&self) {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use ferrolite_consensus::Role;
 use tokio::sync::watch;
@@ -31,6 +31,7 @@ use crate::peers::{Addresses, Connector, Identity, Peers};
 use crate::replica::LogRunner;
 use crate::replica::handle::Handle;
 use crate::replica::work_queue::WorkQueue;
+use crate::scheduling::threads::ThreadPlan;
 use crate::settings_record::{Setting, SettingsRecord};
 use crate::storage::identity::{self, RolePolicy};
 use crate::storage::log_writer::LogWriter;
@@ -61,7 +62,7 @@ impl NodeBuilder {
         let http = web::Settings::new(&self.options, self.serves_http)?;
         let (source, optional) = (self.certificates.clone(), self.tls_optional);
         let certificates = Certificates::read(source, optional, &self.address, &self.options)?;
-        let network = Network::new(self.options.network_threads)?;
+        let network = Network::new(ThreadPlan::new(&self.options))?;
         // Bind first: with port 0 the system chooses the port, which is part of the advertised address.
         let (address, listeners) = self.bind()?;
         let joins = !self.join.is_empty();
@@ -95,6 +96,7 @@ impl NodeBuilder {
         })?;
         handle.journal.cluster.get_or_init(|| cluster.clone());
         handle.store.functions.get_or_init(|| functions);
+        (handle.vitals.has_functions).store(!self.functions.is_empty(), Ordering::Relaxed);
         handle
             .checks_addresses
             .get_or_init(|| !self.has_opaque_addresses());
@@ -116,6 +118,11 @@ impl NodeBuilder {
         let addresses = Arc::<Addresses>::default();
         let calls = Arc::new(Connector::new(self.dial.clone(), certificates.clone()));
         let runtime = network.handle()?;
+        let members = spare_record
+            .as_ref()
+            .map(|it| it.members.clone())
+            .or(handle.status().configuration);
+        self.refuse_copy(&handle, members.as_ref(), &address, (&runtime, &calls))?;
         runtime.spawn(calls.watch_stalls());
         let peers = Peers::new(
             Arc::clone(&identity),
@@ -158,7 +165,7 @@ impl NodeBuilder {
         };
         {
             let log_runner = LogRunner::new(LogWriter::new(Arc::clone(&store), to_write));
-            if self.options.network_threads > 1 {
+            if runtime.metrics().num_workers() > 1 {
                 runtime.spawn(Arc::clone(&log_runner).run_task(handle.clone()));
             }
             let driver = Arc::clone(&driver);
@@ -324,7 +331,6 @@ impl NodeBuilder {
             addresses,
             servers: self.join.clone(),
             clients,
-            may_ask_members,
             command,
             time_limit: self.options.election_timeout().1 * rediscovery::INITIAL_DELAY_TIMEOUTS,
         };

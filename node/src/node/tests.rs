@@ -4,6 +4,8 @@
 mod change_counters;
 mod closed_engine;
 mod engine_failure;
+#[cfg(feature = "http")]
+mod health;
 mod replacement;
 mod shared_reads;
 pub(super) mod slow_disk;

@@ -12,6 +12,7 @@ use crate::storage::{snapshot, store};
 impl Replica {
     /// Executes the core's actions until none are left, and publishes the resulting status.
     pub(super) fn act(&mut self, now: u64, peers: &mut dyn Transport) {
+        self.watch_proof(now);
         self.redial(now, peers);
         self.advance_changes(now);
         self.advance_transfers(now);
@@ -41,7 +42,7 @@ impl Replica {
         }
         // Peers are waiting for these messages, and the rest is not urgent.
         peers.flush();
-        self.watch_disk(now);
+        self.watch_health(now);
         self.advance_purge(now);
         self.continue_phase();
         self.verify_files();
@@ -53,6 +54,10 @@ impl Replica {
 
     fn perform(&mut self, now: u64, action: Action, peers: &mut dyn Transport) {
         match action {
+            Action::Send(message) if !self.passes_probation(now, &message) => {}
+            Action::Send(message)
+                if matches!(message.body, Body::VoteRequest { pre: true, .. })
+                    && self.defers_election(now) => {}
             Action::Send(message) => {
                 if let Body::Heartbeat { round, .. } = message.body {
                     let trips = &self.node.store.counters.round_trips;
@@ -60,7 +65,11 @@ impl Replica {
                 }
                 self.send_consensus(now, message, peers);
             }
-            Action::Append { seq, entries } => self.send_work(Work::Append { seq, entries }),
+            Action::Append { seq, entries } => {
+                self.note_appended(&entries);
+                self.files.note_configurations(&entries);
+                self.send_work(Work::Append { seq, entries });
+            }
             Action::SaveHardState { seq, state } => self.save(seq, state),
             Action::Commit { index } => self.commit(index),
             Action::Apply {

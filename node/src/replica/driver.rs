@@ -18,18 +18,19 @@ pub(crate) mod log_runner;
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, MutexGuard, OnceLock, PoisonError, TryLockError};
+use std::sync::{Arc, MutexGuard, OnceLock, PoisonError, TryLockError, Weak};
 use std::thread::Thread;
 use std::time::Duration;
 
 use ferrolite_consensus::Event as Input;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::Replica;
 use crate::databases::checkpoint::Outcome;
 use crate::replica::driver::idle::IdleTracker;
 use crate::replica::driver::log_runner::LogWaker;
-use crate::replica::event::Event;
+use crate::replica::event::{Event, Status};
 use crate::replica::lease::Lease;
 use crate::replica::transport::Transport;
 use crate::storage::Completions;
@@ -69,6 +70,8 @@ pub(crate) struct Driver {
     next_disk_check: AtomicU64,
     /// Whether the replica has stopped permanently.
     has_stopped: AtomicBool,
+    /// The replica's status, which must close when the replica is dropped.
+    published: OnceLock<Weak<watch::Sender<Status>>>,
 }
 
 /// The thread or task that runs the replica's timers.
@@ -116,13 +119,29 @@ impl Driver {
             rest_after_ms: AtomicU64::new(REST_AFTER_MS),
             next_disk_check: AtomicU64::new(0),
             has_stopped: AtomicBool::new(false),
+            published: OnceLock::new(),
         }
     }
 
     /// Installs the replica.
     pub(crate) fn start(&self, replica: Replica, peers: Box<dyn Transport>) {
+        self.published
+            .get_or_init(|| Arc::downgrade(&replica.published));
         let running = Box::new(Running { replica, peers });
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = State::Running(running);
+    }
+
+    /// A number that changes about once a second while the replica's thread runs.
+    pub(crate) fn progress(&self) -> u64 {
+        self.next_disk_check.load(Ordering::Relaxed)
+    }
+
+    /// Withdraws the published leadership of a replica that hangs, so that clients look for its successor. The replica's next round
+    /// publishes its true state.
+    pub(crate) fn disown_leadership(&self) {
+        if let Some(published) = self.published.get().and_then(Weak::upgrade) {
+            published.send_modify(|it| (it.leader, it.leads, it.serves) = (None, false, false));
+        }
     }
 
     /// Queues an event. The caller must [drive](Self::drive) the replica, now or after queueing a few more.

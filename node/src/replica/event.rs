@@ -54,6 +54,12 @@ pub(crate) enum Event {
     Bootstrap(oneshot::Sender<bool>),
     /// A member of another cluster has connected to this node.
     Claimed(Claim),
+    /// A peer has found that this node's data directory is a copy.
+    Copy,
+    /// A peer has seen this many starts of this node, and the data directory has fewer.
+    RolledBack(u64),
+    /// The superblock has a new run of a peer to save.
+    PeerStarted,
     /// A transaction of a session.
     Submit(Submission),
     /// A part of an import.
@@ -68,8 +74,8 @@ pub(crate) enum Event {
     },
     /// Confirm for a read that this node is still the leader.
     Confirm(oneshot::Sender<Result<(), Error>>),
-    /// A membership change.
-    Change(Change, oneshot::Sender<Result<(), Error>>),
+    /// A membership change, and whether it is forced.
+    Change(Change, bool, oneshot::Sender<Result<(), Error>>),
     /// Transfer leadership to a node, or to the best candidate.
     Transfer(Option<NodeId>, oneshot::Sender<Result<(), Error>>),
     /// The last session that a planned handover waited for has finished.
@@ -149,6 +155,8 @@ pub(crate) struct Status {
     pub(crate) peers: Vec<PeerStatus>,
     /// The role counts that this node maintains as the leader; `None` if clients assign roles.
     pub(crate) roles: Option<Targets>,
+    /// Whether replication is blocked by a transaction that builds on another state than a follower has.
+    pub(crate) has_mismatch: bool,
     /// Why the node has halted, if it has.
     pub(crate) halted: Option<String>,
 }

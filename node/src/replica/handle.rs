@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::{Change, Index, NodeId, Role};
+use ferrolite_wal::frames::Transition;
 use ferrolite_wal::view::{StagedPage, TakenTransaction, ViewError};
 use tokio::sync::{oneshot, watch};
 
@@ -131,7 +132,17 @@ impl Handle {
 
     /// Changes the membership, and waits until the change is committed.
     pub(crate) async fn change(&self, change: Change) -> Result<(), Error> {
-        self.ask(|answer| Event::Change(change, answer)).await
+        self.change_with_force(change, false).await
+    }
+
+    /// Like [`change`](Self::change). A forced change may leave no reachable majority.
+    pub(crate) async fn change_with_force(
+        &self,
+        change: Change,
+        is_forced: bool,
+    ) -> Result<(), Error> {
+        self.ask(|answer| Event::Change(change, is_forced, answer))
+            .await
     }
 
     /// Transfers leadership, and waits until this node knows the new leader.
@@ -170,11 +181,20 @@ impl Handle {
         let id = self.store.next_transaction();
         let pages = database.sql.view().pages_of(transaction);
         let mut pages = pages.map(|page| page.map_err(unread));
+        let (number, mut tracked) = (transaction.number, database.state.lock());
+        // A failure leaves no tracker, so that no later transaction builds on one that is not in the log.
+        let mut state = tracked.take().ok_or(Error::LeadershipLost)?;
+        let from = Some(state.state());
         let mut in_flight = VecDeque::new();
         let content = if SmallTransaction::is_one(transaction, &self.store.thresholds) {
             let pages = pages.collect::<Result<Vec<StagedPage>, Error>>()?;
             self.store.recall(&database.name, &pages);
+            for page in &pages {
+                state.write(number, page.page_no, &page.image)?;
+            }
+            let to = state.commit(number, transaction.db_size)?;
             Content::Small(SmallTransaction {
+                transition: Some(Transition { from, to }),
                 id,
                 page_size: transaction.page_size,
                 pages,
@@ -184,6 +204,7 @@ impl Handle {
             let mut encoder = Encoder::new(&database.name, transaction.page_size, id)?
                 .with_part_bytes(self.store.thresholds.part_bytes);
             while let Some(page) = pages.next().transpose()? {
+                state.write(number, page.page_no, &page.image)?;
                 let Some(encoded) = encoder.push(&page, PARTS_PER_BATCH)? else {
                     continue;
                 };
@@ -201,8 +222,14 @@ impl Handle {
             while !in_flight.is_empty() && self.workers.may_wait() {
                 wait_for_first(&mut in_flight)?;
             }
-            Content::Entries(encoder.finish(transaction.db_size, user.map(|user| &**user)))
+            let to = state.commit(number, transaction.db_size)?;
+            Content::Entries(encoder.finish(
+                transaction.db_size,
+                Transition { from, to },
+                user.map(|user| &**user),
+            ))
         };
+        *tracked = Some(state);
         self.driver.post(Event::Submit(Submission {
             database: Arc::clone(database),
             content,
@@ -228,11 +255,11 @@ impl Handle {
             request_pass: &|| self.send(Event::Evict),
         };
         let database = self.registry.get_or_open(name, &admission, || {
-            let sql = self.store.open_engine(name)?;
+            let (sql, state) = self.store.open_engine(name)?;
             sql.set_lowercase_names(!self.all_know_names());
             sql.set_virtual_tables_allowed(self.upgrade_gate.blocking_member().is_none());
             changed = sql.migrate()?;
-            Ok(sql)
+            Ok((sql, state))
         })?;
         // A peer may have connected in the meantime.
         database.sql.set_lowercase_names(!self.all_know_names());

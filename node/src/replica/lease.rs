@@ -8,7 +8,7 @@
 //! The replica updates the expiry whenever it may have changed, and *before* it sends any related message. The lease is
 //! thus revoked here before a message could let another node be elected.
 //!
-//! The lease uses the system's monotonic clock, as the replica does. Within an election timeout, that clock is assumed
+//! The lease uses the replica's [clock](crate::sys::clock), which counts a suspend. Within an election timeout, that clock is assumed
 //! to differ from those of the other voters only by [bounded drift and jumps](crate::Options::read_lease).
 
 use std::sync::Arc;

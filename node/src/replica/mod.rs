@@ -32,13 +32,13 @@ mod actions;
 mod apply;
 mod connections;
 mod deletion;
-mod disk;
 mod divergence;
 pub(crate) mod drain;
 mod driver;
 pub(crate) mod event;
 mod files;
 pub(crate) mod handle;
+mod health;
 mod leadership;
 pub(crate) mod lease;
 mod membership;
@@ -51,6 +51,7 @@ mod retention;
 mod stale_reads;
 mod status;
 pub(crate) mod transport;
+pub(crate) mod vitals;
 pub(crate) mod work_queue;
 
 use std::sync::Arc;
@@ -59,12 +60,14 @@ use ferrolite_consensus::{ClusterId, Index, NodeId, Raft, Term};
 use tokio::sync::{oneshot, watch};
 
 use self::connections::Connections;
-use self::disk::Health;
-use self::divergence::fence::Fence;
 use self::divergence::history::History;
+use self::divergence::probation::Probation;
+use self::divergence::states::Dispute;
 use self::divergence::terms::Terms;
 use self::files::Files;
+use self::health::Health;
 use self::leadership::{Leadership, Phase};
+use self::membership::preference::Preference;
 use self::membership::roles::Roles;
 use self::membership::spares::Spares;
 use self::purge_deleted::Purge;
@@ -80,9 +83,10 @@ use crate::storage::initial_state::InitialState;
 use crate::storage::log_writer::Work;
 use crate::storage::store::Store;
 
-pub(crate) use disk::UNHEALTHY_WEIGHT;
+pub(crate) use divergence::fence::Fence;
 pub(crate) use driver::Driver;
 pub(crate) use driver::log_runner::LogRunner;
+pub(crate) use health::UNHEALTHY_WEIGHT;
 pub(crate) use membership::bootstrap::Bootstrap;
 pub(crate) use membership::roles::Targets;
 pub(crate) use membership::spares::{SpareInbox, SpareView};
@@ -114,7 +118,7 @@ pub(crate) struct Replica {
     node: Arc<NodeState>,
     address: String,
     raft: Raft,
-    published: watch::Sender<Status>,
+    published: Arc<watch::Sender<Status>>,
     cluster: watch::Sender<ClusterId>,
     writes: WorkQueue<Work>,
     /// Whether the log writer has to be woken after this round.
@@ -135,8 +139,11 @@ pub(crate) struct Replica {
     spares: Spares,
     connections: Connections,
     history: History,
+    dispute: Dispute,
+    probation: Probation,
     bootstrap: Bootstrap,
     health: Health,
+    preference: Preference,
     pending_purge: Purge,
 
     /// Outgoing messages other than Raft's.
@@ -161,7 +168,8 @@ impl Replica {
             writes,
             jobs,
         } = parts;
-        Fence::check(&node.store, node.id)?;
+        Fence::check(&node.store)?;
+        let probation = Probation::new(node.store.proof.superblock.evidence.lock().is_rolled_back);
         let terms = Terms::load(node.store.directory(), past.cluster());
         let mut recovered = past.recovered;
         if recovered.damaged_from.is_none() && recovered.hard_state.claim.is_none() {
@@ -183,7 +191,7 @@ impl Replica {
             node,
             address,
             raft,
-            published,
+            published: Arc::new(published),
             cluster,
             writes,
             has_queued_work: false,
@@ -201,8 +209,11 @@ impl Replica {
             spares: Spares::default(),
             connections: Connections::default(),
             history: History::new(terms),
+            dispute: Dispute::default(),
+            probation,
             bootstrap,
             health: Health::new(options.weight),
+            preference: Preference::new(options),
             pending_purge: Purge::new(past.deletion),
             messages: Vec::new(),
             read_through: 0,

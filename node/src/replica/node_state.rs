@@ -14,6 +14,7 @@ use crate::messages::versions::PeerVersions;
 use crate::replica::SpareInbox;
 use crate::replica::drain::Drain;
 use crate::replica::lease::Lease;
+use crate::replica::vitals::Vitals;
 use crate::storage::store::Store;
 
 /// The values that the replica writes and other components read through a [`Handle`](super::handle::Handle).
@@ -35,6 +36,7 @@ pub(crate) struct NodeState {
     /// The sessions that a planned handover waits for.
     pub(crate) drain: Drain,
     pub(crate) spare_inbox: SpareInbox,
+    pub(crate) vitals: Vitals,
     /// The row changes of databases with change data capture.
     pub(crate) journal: Arc<Journal>,
     /// Whether members are dialed at their addresses, rather than through the application.

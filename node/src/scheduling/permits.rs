@@ -9,35 +9,49 @@
 //!
 //! - After a [time slice](TIME_SLICE), a statement yields to waiting ones and moves to the end of the queue, keeping its
 //!   snapshot and its thread. An endless query thus does not block short ones.
-//! - A statement that waits for its client to read rows [releases its permit](Working::aside).
+//! - A statement that waits for its client to read rows [releases its permit](super::working::Working::aside).
 //! - A statement that waits for the write lock has no permit yet, and one that waits for a quorum no longer has one.
 //! - Other writers wait for the holder of a write lock, so holders have a separate queue, without readers. So do
 //!   clients that open a database or prepare a statement: hundreds may arrive at once, and each is quick.
 //!
 //! The duration of a statement is known once it has run. Its first run is attempted on a network thread, which has
 //! other work too. After [several](MAX_INLINE_ATTEMPTS) consecutive attempts have taken too long, new statements go directly to the
-//! queue, until one turns out to be short.
+//! queue, until one turns out to be short or the network threads have had a pause.
 //!
-//! Started statements keep a thread, and the runtime has a limited number of threads. Only a
-//! [limited number](MAX_READERS) of statements is therefore started, and a released permit is never given to a
-//! statement that would have to wait for a thread.
+//! A started statement keeps its thread and its memory, so further ones start only within these bounds:
+//!
+//! - Queries leave some of the [workers](super::threads) to other work.
+//! - A *window* follows the memory limit. It widens while no statement ends, because the started ones may be endless.
+//! - None starts while one [waits for memory](super::shortage), and one that was restarted for lack of memory runs alone.
+//!
+//! The system may still refuse a thread. A statement that has one therefore never waits for a statement that has none.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use ferrolite_memory::Account;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+
+use super::shortage::{Activity, Jobs};
+use super::threads::SMALL_NODE_BYTES;
 
 /// More than one, since some statements wait for the disk.
 const PER_PROCESSOR: usize = 2;
 /// How long a statement runs before it yields to others.
 const TIME_SLICE: Duration = Duration::from_millis(50);
-/// Maximum number of reading and of writing statements that hold threads. The sum is below the runtime's limit of 512.
-const MAX_READERS: usize = 320;
-const MAX_WRITERS: usize = 64;
+/// The window has one statement for this much of the memory limit, and at least two.
+const WINDOW_BYTES: u64 = 64 << 20;
+/// The window widens if no statement has started or ended for this long: while half of the memory is free, and otherwise.
+const SHORT_STALL: Duration = Duration::from_secs(1);
+const LONG_STALL: Duration = Duration::from_secs(10);
+/// How often a waiter checks for a stall.
+const STALL_INTERVAL: Duration = Duration::from_millis(100);
+/// A query fails once all threads for queries have waited this long for their clients, which may be waiting for that query.
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum number of consecutive new statements that may be tried on a network thread and take too long for it.
 const MAX_INLINE_ATTEMPTS: usize = 16;
@@ -61,61 +75,87 @@ pub(crate) struct WorkerPermits {
     preparing: Arc<Pool>,
     /// The number of consecutive new statements that have taken long.
     long: AtomicUsize,
+    last_long: Mutex<Instant>,
+    is_inline_allowed: AtomicBool,
 }
 
 /// A set of permits and its queue.
 #[derive(Debug)]
 struct Pool {
     state: Mutex<State>,
+    permits: usize,
     max_started: usize,
+    jobs: Arc<Jobs>,
+    progress: AtomicU64,
 }
 
 #[derive(Debug)]
 struct State {
-    free: usize,
     started: usize,
+    /// The started statements that have not reached their thread, and those that work on it.
+    arriving: usize,
+    running: usize,
+    /// The last change was the start of a statement that should run alone.
+    is_exclusive: bool,
+    /// The window, if it has been widened.
+    widened: usize,
+    /// When a statement last started or ended.
+    changed: Instant,
     waiting: VecDeque<Waiter>,
 }
 
 #[derive(Debug)]
-struct Waiter {
-    granted: oneshot::Sender<()>,
-    /// Whether the statement already has a thread.
-    has_started: bool,
+enum Waiter {
+    New {
+        granted: oneshot::Sender<Permit>,
+        is_alone: bool,
+    },
+    /// The statement already has a thread.
+    Started(oneshot::Sender<()>),
 }
 
 /// The right to run a long statement, until dropped.
 #[derive(Debug)]
 pub(crate) struct Permit {
     pool: Arc<Pool>,
-    /// Since when the permit is held; `None` while it is released to another statement.
-    since: Option<Instant>,
+    stage: Stage,
 }
 
-/// A statement's position in the queue. Dropping it leaves the queue.
-struct Queued {
-    pool: Arc<Pool>,
-    granted: oneshot::Receiver<()>,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Arriving,
+    RunningSince(Instant),
+    Released,
 }
 
 impl WorkerPermits {
-    /// Creates the permits for a machine with this many processors.
-    pub(crate) fn new(processors: usize) -> Self {
+    /// Creates the permits for a node with this many processors and worker threads.
+    pub(crate) fn new(processors: usize, workers: usize, account: &Account) -> Self {
+        let jobs = Jobs::new(account.clone());
         let pool = |max_started| {
             Arc::new(Pool {
                 state: Mutex::new(State {
-                    free: processors.max(1) * PER_PROCESSOR,
                     started: 0,
+                    arriving: 0,
+                    running: 0,
+                    is_exclusive: false,
+                    widened: 0,
+                    changed: Instant::now(),
                     waiting: VecDeque::new(),
                 }),
+                permits: processors.max(1) * PER_PROCESSOR,
                 max_started,
+                jobs: Arc::clone(&jobs),
+                progress: AtomicU64::new(0),
             })
         };
         Self {
-            reading: pool(MAX_READERS),
-            writing: pool(MAX_WRITERS),
-            preparing: pool(MAX_WRITERS),
+            reading: pool((workers * 5 / 8).max(2)),
+            writing: pool((workers / 8).max(2)),
+            preparing: pool((workers / 8).max(2)),
             long: AtomicUsize::new(0),
+            last_long: Mutex::new(Instant::now()),
+            is_inline_allowed: AtomicBool::new(true),
         }
     }
 
@@ -127,17 +167,48 @@ impl WorkerPermits {
         }
     }
 
+    pub(super) fn jobs(&self) -> &Arc<Jobs> {
+        &self.reading.jobs
+    }
+
+    /// For each purpose, a number that grows while its statements make progress, or `None` while none holds a permit.
+    pub(crate) fn progress(&self) -> [Option<u64>; 3] {
+        let pools = [&self.reading, &self.writing, &self.preparing];
+        pools.map(|it| (it.state.lock().held() > 0).then(|| it.progress.load(Ordering::Relaxed)))
+    }
+
+    /// Whether the node is small, and statements are queueing for permits or for a write lock.
+    pub(crate) fn is_crowded(&self, waiting_writers: usize) -> bool {
+        self.jobs().account.limit_bytes() < SMALL_NODE_BYTES
+            && (waiting_writers > 0
+                || [&self.reading, &self.writing]
+                    .iter()
+                    .any(|it| !it.state.lock().waiting.is_empty()))
+    }
+
+    /// Sets whether statements may start on network threads.
+    pub(crate) fn set_inline_allowed(&self, is_allowed: bool) {
+        self.is_inline_allowed.store(is_allowed, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_inline_allowed(&self) -> bool {
+        self.is_inline_allowed.load(Ordering::Relaxed)
+    }
+
     /// Whether a statement that has never run may be tried on a network thread.
     pub(crate) fn may_try(&self) -> bool {
-        self.long.load(Ordering::Relaxed) < MAX_INLINE_ATTEMPTS
+        self.is_inline_allowed()
+            && (self.long.load(Ordering::Relaxed) < MAX_INLINE_ATTEMPTS
+                || self.last_long.lock().elapsed() >= TIME_SLICE)
     }
 
     /// Records the outcome of a statement's first run or attempt.
-    pub(crate) fn learn(&self, took_long: bool) {
-        if took_long {
-            self.long.fetch_add(1, Ordering::Relaxed);
-        } else {
+    pub(crate) fn learn(&self, took_long: bool, was_inline: bool) {
+        if !took_long {
             self.long.store(0, Ordering::Relaxed);
+        } else if was_inline {
+            self.long.fetch_add(1, Ordering::Relaxed);
+            *self.last_long.lock() = Instant::now();
         }
     }
 
@@ -145,283 +216,176 @@ impl WorkerPermits {
     pub(crate) fn try_enter(&self, purpose: Purpose) -> Option<Permit> {
         let pool = self.pool(purpose);
         let mut state = pool.state.lock();
-        if state.free == 0 || state.started >= pool.max_started || !state.waiting.is_empty() {
-            return None;
-        }
-        state.free -= 1;
-        state.started += 1;
-        Some(Permit::of(pool))
+        let is_free = state.waiting.is_empty() && pool.may_start(&state, false);
+        is_free.then(|| pool.start(&mut state, false))
     }
 
     /// Waits for a permit.
     pub(crate) async fn enter(&self, purpose: Purpose) -> Permit {
-        if let Some(permit) = self.try_enter(purpose) {
-            return permit;
+        match self.try_enter(purpose) {
+            Some(permit) => permit,
+            None => Box::pin(self.queue(purpose, false)).await,
         }
-        let pool = self.pool(purpose);
-        let mut queued = Queued {
-            pool: Arc::clone(pool),
-            granted: pool.enqueue(false),
-        };
-        // The sender is kept in the queue until it is used.
-        let _ = (&mut queued.granted).await;
-        Permit::of(pool)
     }
-}
 
-impl Drop for Queued {
-    fn drop(&mut self) {
-        self.granted.close();
-        // Release a permit that was granted but never taken.
-        if self.granted.try_recv().is_ok() {
-            drop(Permit::of(&self.pool));
+    /// Waits for a permit at the end of the queue. A statement that `is_alone` also waits for the started ones to end.
+    pub(crate) async fn queue(&self, purpose: Purpose, is_alone: bool) -> Permit {
+        let (pool, (granted, mut grant)) = (self.pool(purpose), oneshot::channel());
+        pool.update(|state| state.waiting.push_back(Waiter::New { granted, is_alone }));
+        loop {
+            // The sender is kept in the queue until it is used.
+            if let Ok(Ok(permit)) = timeout(STALL_INTERVAL, &mut grant).await {
+                return permit;
+            }
+            pool.grant_permits();
+        }
+    }
+
+    /// Waits until the clients of all the queries that can have a thread have stopped reading.
+    pub(crate) async fn blocked_by_clients(&self) {
+        let pool = &self.reading;
+        loop {
+            let before = pool.progress.load(Ordering::Relaxed);
+            tokio::time::sleep(UNREAD_TIMEOUT).await;
+            if pool.progress.load(Ordering::Relaxed) == before
+                && pool.jobs.count(Activity::AwaitsClient) >= pool.max_started
+            {
+                return;
+            }
         }
     }
 }
 
 impl State {
-    /// Removes the next eligible waiter.
-    fn next(&mut self, max_started: usize) -> Option<Waiter> {
-        let may_begin = self.started < max_started;
-        let mut waiting = self.waiting.iter();
-        let next = waiting.position(|waiter| waiter.has_started || may_begin)?;
-        self.waiting.remove(next)
+    fn held(&self) -> usize {
+        self.arriving + self.running
     }
 }
 
 impl Pool {
-    /// Joins the end of the queue.
-    fn enqueue(&self, has_started: bool) -> oneshot::Receiver<()> {
-        let (granted, grant) = oneshot::channel();
-        self.state.lock().waiting.push_back(Waiter {
-            granted,
-            has_started,
-        });
+    fn update(self: &Arc<Self>, change: impl FnOnce(&mut State)) {
+        change(&mut self.state.lock());
         self.grant_permits();
-        grant
     }
 
-    /// Grants free permits to waiters.
-    fn grant_permits(&self) {
+    fn note_progress(&self) {
+        self.progress.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn may_start(&self, state: &State, is_alone: bool) -> bool {
+        if state.started == 0 {
+            return true;
+        }
+        if state.held() >= self.permits || state.started >= self.max_started {
+            return false;
+        }
+        let (account, stall) = (&self.jobs.account, state.changed.elapsed());
+        if is_alone || state.is_exclusive || self.jobs.count(Activity::AwaitsMemory) > 0 {
+            return stall >= LONG_STALL;
+        }
+        let window = usize::try_from(account.limit_bytes() / WINDOW_BYTES).unwrap_or(usize::MAX);
+        let is_stalled = stall >= SHORT_STALL || state.held() == 0 && stall >= STALL_INTERVAL;
+        state.started < window.max(2).max(state.widened)
+            || stall >= LONG_STALL
+            || is_stalled && account.is_half_free()
+    }
+
+    fn start(self: &Arc<Self>, state: &mut State, is_alone: bool) -> Permit {
+        state.started += 1;
+        state.arriving += 1;
+        state.is_exclusive = is_alone;
+        state.widened = match state.started == 1 || is_alone {
+            true => 0,
+            false => state.widened.max(state.started),
+        };
+        state.changed = Instant::now();
+        self.note_progress();
+        Permit {
+            pool: Arc::clone(self),
+            stage: Stage::Arriving,
+        }
+    }
+
+    /// Grants free permits to waiters. New statements start in order, and started ones pass those that cannot.
+    fn grant_permits(self: &Arc<Self>) {
         loop {
-            let next = {
-                let mut state = self.state.lock();
-                if state.free == 0 {
-                    return;
-                }
-                let Some(next) = state.next(self.max_started) else {
-                    return;
-                };
-                state.free -= 1;
-                state.started += usize::from(!next.has_started);
-                next
+            let mut state = self.state.lock();
+            let is_gone =
+                |it: &mut Waiter| matches!(it, Waiter::New { granted, .. } if granted.is_closed());
+            while state.waiting.pop_front_if(is_gone).is_some() {}
+            let next = match state.waiting.front() {
+                Some(Waiter::New { is_alone, .. }) if self.may_start(&state, *is_alone) => Some(0),
+                _ if state.running >= self.permits || state.started == state.held() => None,
+                _ => state
+                    .waiting
+                    .iter()
+                    .position(|it| matches!(it, Waiter::Started(_))),
             };
-            let has_started = next.has_started;
-            if next.granted.send(()).is_err() {
-                // The waiter has left the queue.
-                let mut state = self.state.lock();
-                state.free += 1;
-                state.started -= usize::from(!has_started);
+            match next.and_then(|next| state.waiting.remove(next)) {
+                Some(Waiter::New { granted, is_alone }) => {
+                    let permit = self.start(&mut state, is_alone);
+                    drop(state);
+                    drop(granted.send(permit));
+                }
+                Some(Waiter::Started(granted)) => {
+                    state.running += usize::from(granted.send(()).is_ok())
+                }
+                None => return,
             }
         }
     }
 }
 
 impl Permit {
-    fn of(pool: &Arc<Pool>) -> Self {
-        Self {
-            pool: Arc::clone(pool),
-            since: Some(Instant::now()),
-        }
+    /// Records that the statement has reached its thread.
+    pub(super) fn arrive(&mut self) {
+        self.stage = Stage::RunningSince(Instant::now());
+        let mut state = self.pool.state.lock();
+        state.arriving -= 1;
+        state.running += 1;
     }
 
     /// Temporarily releases the permit.
-    fn leave(&mut self) {
-        if self.since.take().is_some() {
-            self.pool.state.lock().free += 1;
-            self.pool.grant_permits();
-        }
+    pub(super) fn leave(&mut self) {
+        self.stage = Stage::Released;
+        self.pool.note_progress();
+        self.pool.update(|state| state.running -= 1);
     }
 
     /// Reacquires the permit. Blocks.
-    fn reacquire(&mut self) {
+    pub(super) fn reacquire(&mut self) {
+        let (granted, grant) = oneshot::channel();
+        self.pool
+            .update(|state| state.waiting.push_back(Waiter::Started(granted)));
         // The sender is kept in the queue until it is used.
-        let _ = self.pool.enqueue(true).blocking_recv();
-        self.since = Some(Instant::now());
+        let _ = grant.blocking_recv();
+        self.stage = Stage::RunningSince(Instant::now());
     }
 
-    fn make_way(&mut self) {
-        let is_long = self
-            .since
-            .is_some_and(|since| since.elapsed() >= TIME_SLICE);
-        if is_long && !self.pool.state.lock().waiting.is_empty() {
-            self.leave();
-            self.reacquire();
+    pub(super) fn make_way(&mut self) {
+        if matches!(self.stage, Stage::RunningSince(since) if since.elapsed() >= TIME_SLICE) {
+            self.pool.note_progress();
+            self.stage = Stage::RunningSince(Instant::now());
+            if !self.pool.state.lock().waiting.is_empty() {
+                self.leave();
+                self.reacquire();
+            }
         }
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        {
-            let mut state = self.pool.state.lock();
+        self.pool.note_progress();
+        self.pool.update(|state| {
             state.started -= 1;
-            state.free += usize::from(self.since.is_some());
-        }
-        self.pool.grant_permits();
-    }
-}
-
-/// Holds a session's permit while it runs a statement that needs one.
-#[derive(Debug, Default)]
-pub(crate) struct Working(Mutex<Option<Permit>>);
-
-/// Releases the permit when dropped, even if the statement panics.
-#[derive(Debug)]
-pub(crate) struct AtWork(Arc<Working>);
-
-impl Drop for AtWork {
-    fn drop(&mut self) {
-        let permit = self.0.0.lock().take();
-        drop(permit);
-    }
-}
-
-impl Working {
-    /// Gives the session this permit until the returned guard is dropped.
-    pub(crate) fn begin(self: &Arc<Self>, permit: Permit) -> AtWork {
-        *self.0.lock() = Some(permit);
-        AtWork(Arc::clone(self))
-    }
-
-    /// Yields if the statement has used its time slice and others are waiting. A running statement calls this
-    /// periodically. Blocks until the permit is reacquired.
-    pub(crate) fn make_way(&self) {
-        if let Some(permit) = &mut *self.0.lock() {
-            permit.make_way();
-        }
-    }
-
-    /// Runs `wait`, which may block on others, with the permit released.
-    pub(crate) fn aside<T>(&self, wait: impl FnOnce() -> T) -> T {
-        let mut permit = self.0.lock();
-        if let Some(permit) = &mut *permit {
-            permit.leave();
-        }
-        let outcome = wait();
-        if let Some(permit) = &mut *permit {
-            permit.reacquire();
-        }
-        outcome
+            state.is_exclusive = false;
+            state.arriving -= usize::from(self.stage == Stage::Arriving);
+            state.running -= usize::from(matches!(self.stage, Stage::RunningSince(_)));
+            state.changed = Instant::now();
+        });
     }
 }
 
 #[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-    use std::future::Future;
-    use std::pin::{Pin, pin};
-    use std::task::{Context, Poll, Waker};
-
-    fn poll<T>(future: Pin<&mut impl Future<Output = T>>) -> Poll<T> {
-        future.poll(&mut Context::from_waker(Waker::noop()))
-    }
-
-    fn fill(permits: &WorkerPermits) -> Vec<Permit> {
-        std::iter::from_fn(|| permits.try_enter(Purpose::Reading)).collect()
-    }
-
-    /// Concurrency is limited and waiters are served in order. Writers do not queue with readers.
-    #[test]
-    fn permits_are_granted_in_order() {
-        let permits = WorkerPermits::new(1);
-        let mut taken = fill(&permits);
-        assert_eq!(taken.len(), PER_PROCESSOR);
-        assert!(permits.try_enter(Purpose::Writing).is_some());
-        let mut first = Box::pin(permits.enter(Purpose::Reading));
-        let mut gone = Box::pin(permits.enter(Purpose::Reading));
-        let mut second = Box::pin(permits.enter(Purpose::Reading));
-        for waiting in [&mut first, &mut gone, &mut second] {
-            assert!(poll(waiting.as_mut()).is_pending());
-        }
-        drop(taken.pop());
-        assert!(poll(second.as_mut()).is_pending());
-        assert!(permits.try_enter(Purpose::Reading).is_none());
-        let Poll::Ready(first) = poll(first.as_mut()) else {
-            panic!("the first in the queue has a place");
-        };
-        // One waiter leaves the queue before it is granted a permit, and one after.
-        drop(gone);
-        drop(first);
-        drop(second);
-        assert!(permits.try_enter(Purpose::Reading).is_some());
-    }
-
-    /// Neither an endless statement nor a client that does not read starves the waiters.
-    #[test]
-    fn long_or_blocked_statements_yield() {
-        let permits = WorkerPermits::new(1);
-        let mut taken = fill(&permits);
-        let working = Arc::new(Working::default());
-        let at_work = working.begin(taken.pop().unwrap());
-        let mut waiting = pin!(permits.enter(Purpose::Reading));
-        assert!(poll(waiting.as_mut()).is_pending());
-        // The time slice is not used up yet.
-        working.make_way();
-        assert!(poll(waiting.as_mut()).is_pending());
-        let next = working.aside(|| poll(waiting.as_mut()).map(drop));
-        assert!(next.is_ready());
-
-        if let Some(permit) = &mut *working.0.lock() {
-            permit.since = permit.since.and_then(|since| since.checked_sub(TIME_SLICE));
-        }
-        let (seen, see) = std::sync::mpsc::channel();
-        std::thread::scope(|scope| {
-            let mut waiting = Box::pin(permits.enter(Purpose::Reading));
-            assert!(poll(waiting.as_mut()).is_pending());
-            scope.spawn(move || {
-                let permit = tokio::runtime::Builder::new_current_thread()
-                    .build()
-                    .unwrap()
-                    .block_on(waiting);
-                seen.send(()).unwrap();
-                drop(permit);
-            });
-            working.make_way();
-            see.try_recv().unwrap();
-        });
-        drop(at_work);
-        assert_eq!(fill(&permits).len(), 1);
-    }
-
-    /// Hundreds of clients that each send a new long statement do not tie up the network threads.
-    #[test]
-    fn inline_attempts_are_limited() {
-        let permits = WorkerPermits::new(1);
-        for _ in 0..MAX_INLINE_ATTEMPTS {
-            assert!(permits.may_try());
-            permits.learn(true);
-        }
-        assert!(!permits.may_try());
-        permits.learn(false);
-        assert!(permits.may_try());
-    }
-
-    /// The number of started statements stays within the runtime's threads, and started ones resume before new ones
-    /// start.
-    #[test]
-    fn started_statements_are_limited() {
-        let permits = WorkerPermits::new(MAX_READERS);
-        let mut started = fill(&permits);
-        assert_eq!(started.len(), MAX_READERS);
-        let mut new = pin!(permits.enter(Purpose::Reading));
-        assert!(poll(new.as_mut()).is_pending());
-        let mut paused = started.pop().unwrap();
-        paused.leave();
-        assert!(poll(new.as_mut()).is_pending());
-        paused.reacquire();
-        drop(paused);
-        assert!(poll(new.as_mut()).is_ready());
-    }
-}
+mod tests;

@@ -25,6 +25,8 @@ const PASS_INTERVAL: Duration = Duration::from_secs(3600);
 const REQUEST_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Maximum number of pages repaired in one step.
 const REPAIRS_PER_STEP: usize = 64;
+/// The same while reads fail. Rewriting pages may not help then, and each request makes the peers search their logs.
+const REPAIRS_WHILE_FAILING: usize = 4;
 
 /// The scrubber's position, and the pages requested from peers.
 #[derive(Debug)]
@@ -71,6 +73,11 @@ impl Scrub {
     /// requested from peers.
     pub(crate) fn step(&mut self, store: &Store, is_quiet: bool) -> Vec<PageId> {
         let now = Instant::now();
+        let is_failing = store.monitor.retry_failed_read();
+        let repairs = match is_failing {
+            true => REPAIRS_WHILE_FAILING,
+            false => REPAIRS_PER_STEP,
+        };
         if now >= self.next_round {
             let next = |from: &str| store.files.first_from(from);
             match self.scrubber.next_of(next, PAGES_PER_STEP) {
@@ -79,17 +86,19 @@ impl Scrub {
                 Err(error) => log::error!(error:%; "cannot verify a page"),
             }
         }
-        let (mut wanted, mut is_whole) = (Vec::new(), true);
+        let (mut wanted, mut is_whole) = (Vec::new(), !is_failing);
         self.asked
             .retain(|_, asked| *asked + REQUEST_RETRY_DELAY > now);
         for (database, file) in store.files.all_open() {
-            for rot in file.corrupt_pages().into_iter().take(REPAIRS_PER_STEP) {
+            for rot in file.corrupt_pages().into_iter().take(repairs) {
                 is_whole = false;
                 let name = PageId {
                     database: database.clone(),
                     page_no: rot.page_no,
                 };
-                if self.asked.contains_key(&name) {
+                if self.asked.contains_key(&name)
+                    || rot.found.is_none() && !file.is_still_corrupt(rot.page_no)
+                {
                     continue;
                 }
                 log::error!(

@@ -18,6 +18,7 @@ use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus as consensus;
 use ferrolite_consensus::{Entry, EntryKind, HardState};
+use ferrolite_pager::state::StateTracker;
 use ferrolite_pager::{CheckpointMark, CorruptPage, Directory, FileNames, PageFile, ScratchPath};
 use ferrolite_sql::{Caches, Database};
 use ferrolite_users::schema::DATABASE as USERS;
@@ -30,6 +31,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::environment::machine::MemoryPlan;
+use crate::environment::monitor::DiskMonitor;
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::metrics::Counters;
@@ -40,9 +42,12 @@ use crate::storage::capacity::Capacity;
 use crate::storage::commit_times::CommitTimes;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::files::Files;
-use crate::storage::identity::{identify, open_hard_state};
+use crate::storage::identity::{SavedHardState, identify, open_hard_state};
+use crate::storage::membership;
 use crate::storage::page_image_cache::PageImageCache;
 use crate::storage::pages::{LogPages, TransactionIds};
+use crate::storage::proof::Proof;
+use crate::storage::proof::survey::{LogExtent, Survey};
 use crate::storage::spill::SpillFile;
 use crate::sys::descriptors::limit_for_databases;
 use crate::thresholds::Thresholds;
@@ -72,6 +77,9 @@ pub(crate) trait CheckpointObserver: std::fmt::Debug + Send + Sync {
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Store {
+    /// The node that owns the directory.
+    pub(crate) id: u64,
+    pub(crate) proof: Proof,
     pub(crate) log: Arc<Log>,
     pub(crate) mark: Arc<CheckpointMark>,
     /// Sees pages before they are written into the files; see [`begin`](Self::begin).
@@ -90,6 +98,9 @@ pub(crate) struct Store {
     spill: Arc<dyn Backend>,
     pub(crate) page_size: u32,
     pub(crate) space: DiskSpace,
+    pub(crate) monitor: Arc<DiskMonitor>,
+    /// Counts the checkpointer's steps, which it also takes while it is idle.
+    pub(crate) checkpointer_steps: AtomicU64,
     incarnation: u64,
     hard_state: SlotFile,
     pub(crate) files: Files,
@@ -132,11 +143,12 @@ pub(crate) struct Store {
 
 impl Store {
     /// Opens or creates the parts of the data directory of node `id`. Crash recovery is left to
-    /// [`open`](crate::storage::open()).
+    /// [`open`](crate::storage::open()). With `checks_mark`, the mark and the membership must fit the log.
     pub(super) fn open(
         environment: Environment,
         id: u64,
         options: &Options,
+        checks_mark: bool,
     ) -> Result<(Self, HardState), Error> {
         let Environment {
             disk,
@@ -146,12 +158,31 @@ impl Store {
             ..
         } = environment;
         let root = disk.root();
-        let incarnation = identify(&*root, id, &*random)?;
-        let (hard_state, state) = open_hard_state(&*root)?;
-        let (log, recovery) = Log::open(
+        let inconsistent = |reason| Error::inconsistent(disk.path(), id, reason);
+        let (log_files, incoming) = (
             disk.part(LOG_DIRECTORY)?,
-            log_options(options, random.next()?),
-        )?;
+            disk.pages().subdirectory("incoming"),
+        );
+        let survey = Survey::read(&*root, &*log_files)?;
+        survey.check_files().map_err(inconsistent)?;
+        let incarnation = identify(&*root, id, &*random)?;
+        let (log, recovery) = Log::open(log_files, log_options(options, random.next()?))?;
+        let extent = LogExtent {
+            base: log.base().0,
+            last: recovery.last_index,
+            position: log.durable_position(),
+            has_lost_end: recovery.damaged.last().is_some_and(|it| it.last.is_none()),
+        };
+        survey.check_log(extent).map_err(inconsistent)?;
+        if checks_mark && ferrolite_pager::pending_install_in(&incoming)?.is_none() {
+            survey
+                .check_mark(extent, &membership::load(&*root)?)
+                .map_err(inconsistent)?;
+        }
+        let (hard_state, state) = (
+            open_hard_state(&*root)?,
+            survey.hard_state.unwrap_or_default().state,
+        );
         if recovery.torn_bytes > 0 {
             log::info!(
                 bytes = recovery.torn_bytes;
@@ -181,15 +212,19 @@ impl Store {
         let memory = MemoryPlan::new(options, engine.is_none());
         let log = Arc::new(log);
         let store = Self {
+            id,
+            proof: Proof::new(&*root, survey)?,
             anchors: Anchors::new(Arc::clone(&log)),
             log,
             mark,
             witness: OnceLock::new(),
             images: Arc::new(PageImageCache::beside(memory.cache_bytes)),
             databases,
-            incoming: disk.pages().subdirectory("incoming"),
+            incoming,
             imports: disk.path().join(IMPORTS_DIRECTORY),
             layer: disk.layer(),
+            monitor: disk.monitor(),
+            checkpointer_steps: AtomicU64::new(0),
             next_file: AtomicU64::new(0),
             spill,
             page_size: options.page_size,
@@ -349,7 +384,21 @@ impl Store {
     }
 
     pub(crate) fn save_hard_state(&self, state: &HardState) -> Result<(), ferrolite_wal::Error> {
-        self.hard_state.save(&state.encode())
+        self.write_hard_state(state)?;
+        self.proof.superblock.write()
+    }
+
+    /// Saves the hard state, and counts that in the superblock's memory.
+    pub(super) fn write_hard_state(&self, state: &HardState) -> Result<(), ferrolite_wal::Error> {
+        let evidence = &self.proof.superblock.evidence;
+        let saved = SavedHardState {
+            state: *state,
+            incarnation: self.incarnation,
+            saves: evidence.lock().saves + 1,
+        };
+        self.hard_state.save(&saved.encode())?;
+        evidence.lock().saves = saved.saves;
+        Ok(())
     }
 
     /// Returns the file of the database `name`, creating it if necessary.
@@ -376,6 +425,7 @@ impl Store {
             witness.files_replaced();
         }
         *self.unexamined.lock() = Some(newest);
+        self.adopt_files()?;
         self.open_all()
     }
 
@@ -384,13 +434,7 @@ impl Store {
     pub(super) fn open_all(&self) -> Result<(), Error> {
         let mut has_users = false;
         for (name, _) in self.list()? {
-            let file = self.file(&name)?;
-            let is_unwritten = match ferrolite_sql::is_unwritten(&file, self.page_size) {
-                // The page is repaired like any other.
-                Err(error) if CorruptPage::of(&error).is_some() => false,
-                read => read.map_err(|error| Error::io(format!("reading {name}"), error))?,
-            };
-            if is_unwritten {
+            if self.is_unwritten(&*self.file(&name)?)? == Some(true) && !self.needs_file(&name) {
                 self.remove_file(&name)?;
             }
             has_users |= name == USERS;
@@ -404,6 +448,16 @@ impl Store {
             may_have_changed
         });
         Ok(())
+    }
+
+    /// Whether nothing was ever written to a file of one page; `None` if that page is corrupt.
+    pub(super) fn is_unwritten(&self, file: &PageFile) -> Result<Option<bool>, Error> {
+        match ferrolite_sql::is_unwritten(file, self.page_size) {
+            Err(error) if CorruptPage::of(&error).is_some() => Ok(None),
+            read => read
+                .map(Some)
+                .map_err(|error| Error::io(format!("reading {}", file.path().display()), error)),
+        }
     }
 
     /// Removes the file of a database that is not open, if nothing was ever written to it.
@@ -425,14 +479,14 @@ impl Store {
         self.files.with_file_name(name, is_blank)
     }
 
-    /// Whether the database `name` is in the [list](Self::list).
-    pub(crate) fn has_file(&self, name: &str) -> Result<bool, ferrolite_pager::Error> {
+    /// The length of the file of the database `name`; 0 if there is none.
+    pub(super) fn file_bytes(&self, name: &str) -> Result<u64, ferrolite_pager::Error> {
         match self
             .files
             .with_file_name(name, |file| self.databases.len_of(file))
         {
-            Err(ferrolite_pager::Error::Name { .. }) => Ok(false),
-            len => Ok(len?.is_some_and(|len| len > 0)),
+            Err(ferrolite_pager::Error::Name { .. }) => Ok(0),
+            len => Ok(len?.unwrap_or(0)),
         }
     }
 
@@ -494,10 +548,13 @@ impl Store {
     }
 
     /// Opens the SQL engine on the database `name`, whose file holds everything committed. A database that the engine
-    /// cannot read is opened too, and reports the error when a session is requested.
+    /// cannot read is opened too, and reports the error when a session is requested. Also returns the file's state.
     ///
     /// Only the users database may take the last file descriptors, because no rights can be checked without it.
-    pub(crate) fn open_engine(&self, name: &str) -> Result<Arc<Database>, ferrolite_sql::Error> {
+    pub(crate) fn open_engine(
+        &self,
+        name: &str,
+    ) -> Result<(Arc<Database>, StateTracker), ferrolite_sql::Error> {
         if let Some(limit) = limit_for_databases().filter(|_| name != USERS) {
             return Err(ferrolite_sql::Error::Statement {
                 code: CANTOPEN,
@@ -510,6 +567,7 @@ impl Store {
         }
         let unable = |error: Error| ferrolite_sql::Error::io(&error.to_string());
         let file = self.file(name).map_err(unable)?;
+        let state = self.prove_file(name, &file).map_err(unable)?;
         let _schema = self.admit_schema(&*file, 1)?;
         let source = LogPages {
             database: name.to_owned(),
@@ -537,6 +595,7 @@ impl Store {
                 )
             })
             .inspect(|database| database.set_limits(self.memory.statement_limits.clone()))
+            .map(|database| (database, state))
     }
 
     /// Reserves the memory for the engine to load the schema of `file` this often. Afterwards, measurements of the process cover it.

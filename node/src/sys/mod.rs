@@ -1,5 +1,7 @@
 //! Operating-system interfaces. All calls that are specific to a system are made in this module.
 
+mod cgroup;
+pub(crate) mod clock;
 #[cfg_attr(windows, path = "descriptors_windows.rs")]
 pub(crate) mod descriptors;
 pub(crate) mod fs;

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use super::cgroup::Cgroups;
+
 /// Linux reports process times in this many ticks per second, regardless of the kernel's timer frequency.
 const TICKS: f64 = 100.0;
 
@@ -19,6 +21,31 @@ pub(crate) fn open_descriptors() -> Option<usize> {
 
 pub(crate) fn max_descriptors() -> Option<f64> {
     limit(&read("limits"))
+}
+
+/// Whether a thread with one of these names is running, or waits for a processor or a disk.
+pub(crate) fn has_working_thread(names: &[&str]) -> Option<bool> {
+    let threads = cfg!(target_os = "linux").then(|| fs::read_dir("/proc/self/task").ok())??;
+    for thread in threads {
+        let stat = fs::read_to_string(thread.ok()?.path().join("stat")).ok()?;
+        let (name, fields) = stat.split_once('(')?.1.rsplit_once(") ")?;
+        if names.contains(&name) && fields.starts_with(['R', 'D']) {
+            return Some(true);
+        }
+    }
+    Some(false)
+}
+
+/// The lower of `ulimit -u` and the limit of the cgroup. Other processes may count against both.
+pub(crate) fn max_threads() -> Option<u64> {
+    let limits = read("limits");
+    let line = limits
+        .lines()
+        .find_map(|line| line.strip_prefix("Max processes"));
+    let own = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
+    own.into_iter()
+        .chain(Cgroups::of_process("pids").max_threads())
+        .min()
 }
 
 fn read(name: &str) -> String {

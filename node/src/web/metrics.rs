@@ -79,6 +79,11 @@ pub(super) fn families(context: &Context, started: SystemTime) -> Vec<Family> {
         .map(|(name, bytes)| sample("database", name, float(bytes)));
     let mut families = vec![
         gauge(
+            "ferrolite_unhealthy",
+            "1 if the disk of this node fails or hangs, or its threads make no progress.",
+            is(handle.vitals.fault().is_some()),
+        ),
+        gauge(
             "ferrolite_has_leader",
             "Whether this node knows a leader.",
             is(status.leader.is_some()),

@@ -70,6 +70,7 @@ impl NodeAdapter {
                     Some(_) => ErrorCode::MISUSE,
                 }
             }
+            Error::NoMajority { .. } => ErrorCode::MISUSE,
             Error::Consensus(Rejection::InvalidTarget(None)) => ErrorCode::BUSY,
             Error::Consensus(Rejection::InvalidChange(_) | Rejection::InvalidConfiguration(_)) => {
                 ErrorCode::MISUSE
@@ -242,6 +243,11 @@ impl Node for NodeAdapter {
     async fn remove(&self, member: u64) -> Result<(), Failure> {
         let removed = self.handle().change(Change::Remove { id: member }).await;
         removed.map_err(|error| self.cluster_failure(error))
+    }
+
+    async fn force_remove(&self, id: u64) -> Result<(), Failure> {
+        let removed = self.handle().change_with_force(Change::Remove { id }, true);
+        removed.await.map_err(|error| self.cluster_failure(error))
     }
 
     async fn transfer(&self, to: Option<u64>) -> Result<(), Failure> {

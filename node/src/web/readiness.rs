@@ -15,6 +15,7 @@ pub(super) fn checks(handle: &Handle) -> Vec<Check> {
         _ => Some("does not exist"),
     };
     let store = status.halted.clone();
+    let store = store.or_else(|| Some(handle.vitals.fault()?.to_string()));
     let store = store.or_else(|| missing_data(handle, &status));
     vec![
         Check {
@@ -29,6 +30,9 @@ pub(super) fn checks(handle: &Handle) -> Vec<Check> {
 }
 
 fn missing_data(handle: &Handle, status: &Status) -> Option<String> {
+    if status.has_mismatch {
+        return Some("a database has different states on the leader and a follower".to_owned());
+    }
     if status.leads || status.is_spare {
         return None;
     }

@@ -140,7 +140,7 @@ impl Checked {
         page: &mut [u8],
     ) -> io::Result<(usize, Option<PageChecksum>)> {
         let position = self.position(page_no);
-        if let Some(read) = file.read_unless_corrupt(position, page)? {
+        if let Ok(read) = file.read_raw(position, page) {
             let entry = self.lookup(page_no)?;
             if matches_checksum(page_no, page, read, entry) {
                 return Ok((read, entry));
@@ -158,12 +158,16 @@ impl Checked {
     ) -> io::Result<(usize, Option<PageChecksum>)> {
         let position = self.position(page_no);
         let _no_writer = self.writing.lock();
-        let read = file.read_unless_corrupt(position, page)?;
+        // Rewriting a page that the disk cannot read makes the disk replace its sector, so such a page counts as corrupt.
+        let read = file.read_unless_corrupt(position, page);
+        let may_be_torn = read.is_ok();
+        let read = read.ok().flatten();
         let entry = self.lookup(page_no)?;
         if let Some(read) = read.filter(|read| matches_checksum(page_no, page, *read, entry)) {
+            self.corrupt_pages.lock().remove(&page_no);
             return Ok((read, entry));
         }
-        if self.mark.as_ref().is_some_and(|mark| mark.is_interrupted()) {
+        if may_be_torn && self.mark.as_ref().is_some_and(|mark| mark.is_interrupted()) {
             if read.is_none() {
                 page.fill(0);
             }
@@ -193,7 +197,7 @@ impl Checked {
         };
         if pos.is_multiple_of(self.page_size.into())
             && buf.len().is_multiple_of(page_bytes)
-            && let Some(total) = file.read_unless_corrupt(pos, buf)?
+            && let Ok(total) = file.read_raw(pos, buf)
         {
             let mut done = 0;
             for (page_no, page) in pages.zip(buf.chunks_exact_mut(page_bytes)) {
@@ -428,6 +432,16 @@ impl PageFile {
             .unwrap_or_default()
     }
 
+    /// Reads one of the [corrupt pages](Self::corrupt_pages) again, and forgets it if it is intact: a read error may be temporary.
+    /// Returns whether it is still corrupt.
+    #[must_use]
+    pub fn is_still_corrupt(&self, page_no: u32) -> bool {
+        self.checked.as_ref().is_some_and(|checked| {
+            drop(checked.read_exclusive(self, page_no, &mut vec![0; checked.page_size as usize]));
+            checked.corrupt_pages.lock().contains_key(&page_no)
+        })
+    }
+
     /// Records the checksum of an unverified page from its current content, with the mark's target as its log index.
     /// Returns whether it recorded one. The record becomes durable with the next [`sync`](PageFile::sync).
     ///
@@ -537,7 +551,7 @@ impl PageFile {
         mut visit: impl FnMut(u32, u64, &[u8]),
     ) -> io::Result<()> {
         let position = u64::from(first.saturating_sub(1)) * page_bytes as u64;
-        let mut read = match self.read_unless_corrupt(position, run)? {
+        let mut read = match self.read_raw(position, run).ok() {
             Some(read) => read,
             // This finds the page, which is no error during the replay of a checkpoint.
             None => self.read_at(position, run)?,

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Arg, ArgAction, ArgMatches, Args, Subcommand, ValueEnum};
 use ferrolite_client::{Client, DatabaseInfo, Leader, NodeInfo, Role};
 use serde_json::{Value as Json, json};
 use tokio::time::timeout;
@@ -166,12 +166,30 @@ impl ClusterCommand {
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request, or if the node does not exist.
 pub async fn run(args: ClusterArgs) -> Result<()> {
+    run_with_force(args, false).await
+}
+
+pub(crate) async fn run_with_force(args: ClusterArgs, is_forced: bool) -> Result<()> {
     Interrupts::listen()
-        .or_interrupt(execute(args.command))
+        .or_interrupt(execute(args.command, is_forced))
         .await
 }
 
-async fn execute(command: ClusterCommand) -> Result<()> {
+/// Adds `--force` to a subcommand that can take a vote away.
+pub(crate) fn with_force(command: clap::Command) -> clap::Command {
+    let force = Arg::new("force").long("force").action(ArgAction::SetTrue);
+    let help = "Proceed even if the cluster then has no quorum until unreachable voters return";
+    match command.get_name() {
+        "remove" | "assign" => command.arg(force.help(help)),
+        _ => command,
+    }
+}
+
+pub(crate) fn is_forced(cluster: &ArgMatches) -> bool {
+    matches!(cluster.subcommand(), Some(("remove" | "assign", own)) if own.get_flag("force"))
+}
+
+async fn execute(command: ClusterCommand, is_forced: bool) -> Result<()> {
     let Common { servers, format } = command.common().clone();
     if matches!(command, ClusterCommand::List { .. }) {
         return list(&servers, format).await;
@@ -200,18 +218,21 @@ async fn execute(command: ClusterCommand) -> Result<()> {
                 eprintln!("-- {address} is not reachable yet: start node {id} there");
             }
             if role != RoleName::Spare {
-                assign(&client, id, role.into()).await?;
+                assign(&client, id, role.into(), is_forced).await?;
             }
             node_report(&client, id).await?
         }
         ClusterCommand::Assign { node, role, .. } => {
             let id = find(&client, &node).await?.id;
-            assign(&client, id, role.into()).await?;
+            assign(&client, id, role.into(), is_forced).await?;
             node_report(&client, id).await?
         }
         ClusterCommand::Remove { node, .. } => {
             let id = find(&client, &node).await?.id;
-            let removed = client.remove(id).await;
+            let removed = match is_forced {
+                true => client.force_remove(id).await,
+                false => client.remove(id).await,
+            };
             // A leader that removes itself may stop before it responds. The next leader then no longer lists the node.
             let is_gone =
                 removed.is_err() && nodes(&client).await?.iter().all(|node| node.id != id);
@@ -373,9 +394,13 @@ fn rows_of(nodes: &[NodeInfo], leader: Option<&Leader>) -> Report {
     report
 }
 
-async fn assign(client: &Client, id: u64, role: Role) -> Result<()> {
+async fn assign(client: &Client, id: u64, role: Role, is_forced: bool) -> Result<()> {
     let failed = Error::client(format!("cannot make node {id} a {role}"));
-    client.assign(id, role).await.map_err(failed)
+    let assigned = match is_forced {
+        true => client.force_assign(id, role).await,
+        false => client.assign(id, role).await,
+    };
+    assigned.map_err(failed)
 }
 
 /// Finds the node with this id or address.

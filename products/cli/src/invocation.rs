@@ -8,10 +8,10 @@ use ferrolite_client::changes::History;
 
 use crate::render::{Mode, SPREADSHEET_MODE, Variant};
 use crate::transfer::{export, import};
-use crate::{Command, Result, changes, shell, statements, users};
+use crate::{Command, Result, changes, cluster, shell, statements, users};
 
 /// A [`Command`] with everything on its command line. Prefer this type for embedding. `Command` alone lacks the newer
-/// options of `import`, `export` and `shell`, and the command `statements`. It also drops the history of the position in `changes --from`, so a
+/// options of `import`, `export`, `cluster` and `shell`, and the command `statements`. It also drops the history of the position in `changes --from`, so a
 /// position of another cluster may go undetected.
 #[derive(Debug, Clone)]
 pub struct Invocation(Action);
@@ -22,6 +22,7 @@ enum Action {
     Export(export::Job),
     Changes(changes::ChangesArgs, Option<History>),
     Shell(shell::ShellArgs, Variant),
+    Cluster(cluster::ClusterArgs, bool),
     Revoke(users::RevokeArgs),
     Statements(statements::StatementsArgs),
     Other(Command),
@@ -46,6 +47,7 @@ impl Action {
             Self::Export(job) => Box::pin(job.run()),
             Self::Changes(args, history) => Box::pin(changes::run_in(args, history)),
             Self::Shell(args, variant) => Box::pin(shell::run_with_variant(args.into(), variant)),
+            Self::Cluster(args, is_forced) => Box::pin(cluster::run_with_force(args, is_forced)),
             Self::Revoke(args) => Box::pin(users::revoke(args)),
             Self::Statements(args) => Box::pin(statements::run(args)),
             Self::Other(command) => Box::pin(crate::run(command)),
@@ -59,6 +61,7 @@ fn extend(command: clap::Command) -> clap::Command {
         "import" => import::Job::augment(command),
         "export" | "backup" => export::Job::augment(command),
         "shell" => command.mut_args(with_spreadsheet_mode),
+        "cluster" => command.mut_subcommands(cluster::with_force),
         "user" => users::with_revoke(command),
         _ => command,
     }
@@ -104,6 +107,7 @@ impl FromArgMatches for Invocation {
             }
             _ => match Command::from_arg_matches(matches)? {
                 Command::Changes(args) => Action::Changes(args, changes::history_in(own)),
+                Command::Cluster(args) => Action::Cluster(args, cluster::is_forced(own)),
                 Command::Shell(args) => Action::Shell(args, variant_in(own)),
                 command => Action::Other(command),
             },

@@ -97,6 +97,7 @@ impl Status {
             .into_iter()
             .chain(full_disks(probe))
             .chain(even_voters(probe))
+            .chain(probe.answers.iter().filter_map(state_mismatches))
             .collect();
         if probe.leader.is_some() {
             let left = TOTAL_TIMEOUT.saturating_sub(self.started.elapsed());
@@ -111,6 +112,11 @@ impl Status {
     /// Fails if the cluster is unhealthy.
     pub(crate) fn check(&self) -> Result<()> {
         check_health(&self.probe)?;
+        if states(&self.probe)
+            .any(|it| it.pointer("/state_mismatches/blocking") == Some(&Json::Bool(true)))
+        {
+            return Err(Error::StateMismatch);
+        }
         let stop = backup_states(&self.probe).stop();
         stop.map_or(Ok(()), |(reason, _)| Err(Error::BackupStopped(reason)))
     }
@@ -173,6 +179,10 @@ fn node_state(answer: &NodeProbe, probe: &ClusterProbe) -> String {
         }
         Some(named) => format!("reports {} as leader", named.address),
     };
+    let node_state = match state.and_then(|state| state.get("unhealthy")?.as_str()) {
+        Some(reason) => format!("{node_state}; unhealthy: {reason}"),
+        None => node_state,
+    };
     match &answer.member {
         None => format!("{node_state}; not a cluster member"),
         Some(member) if member.address != answer.address => {
@@ -181,6 +191,16 @@ fn node_state(answer: &NodeProbe, probe: &ClusterProbe) -> String {
         Some(_) if answer.is_non_voter() => format!("{node_state}; permanent non-voter"),
         Some(_) => node_state,
     }
+}
+
+/// Warns if a node has seen transactions that build on another state than a follower has.
+fn state_mismatches(answer: &NodeProbe) -> Option<String> {
+    number(answer, ["state_mismatches", "total"]).filter(|total| *total > 0)?;
+    Some(format!(
+        "warning: node {} has seen a state mismatch since it started: a database differed between the leader and a follower; \
+         see its log, and replace the node that has stopped",
+        answer.id()?
+    ))
 }
 
 /// Returns the number at this path in a node's status JSON.

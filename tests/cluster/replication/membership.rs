@@ -6,7 +6,7 @@ use ferrolite_client::{Client, Role, params};
 use rustix::process::Signal;
 use serde_json::Value as Json;
 
-use crate::harness::{Cluster, eventually, finished, program, text};
+use crate::harness::{Cluster, eventually, exchange, finished, program, text};
 
 /// An address on which nothing listens.
 const UNUSED_ADDRESS: &str = "127.0.0.1:9";
@@ -116,23 +116,118 @@ async fn an_even_target_of_voters_is_reported() {
     }
 }
 
-/// A removed node is not notified. It must detect the removal itself and log it for the operator.
+/// A removed node exits, even with `--join`, and whether it followed or led. When it starts again, it rejoins if it has
+/// `--join`, and fails otherwise.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_node_logs_its_removal() {
+async fn a_removed_node_exits_or_rejoins() {
     let mut cluster = Cluster::with_options(3, &[]).await;
-    let removed = cluster.follower().await;
-    cluster.remove(removed).await;
-    let directory = cluster.node(removed).directory.display().to_string();
-    eventually("the node says that it was removed", async || {
-        let log = cluster.node(removed).log();
-        let line = log.lines().find(|line| line.contains("was removed"))?;
-        line.contains(&directory).then_some(())
+    for id in [3, 1] {
+        cluster.remove(id).await;
+    }
+    for id in [3, 1] {
+        assert!(cluster.node(id).ended().await.success());
+        assert!(cluster.node(id).log().contains("was removed"));
+    }
+    let remaining = cluster.node(2).address.clone();
+    cluster.node(1).spawn(&[]);
+    cluster.node(3).start(&["--join", &remaining]).await;
+    assert!(!cluster.node(1).ended().await.success());
+    assert!(cluster.node(1).log().contains("start it with --join"));
+    cluster.node(1).start(&["--join", &remaining]).await;
+    have_roles(
+        &cluster.client().await,
+        &[1, 2, 3].map(|id| (id, Role::Voter)),
+    )
+    .await;
+    assert!(!cluster.node(2).log().contains("was removed"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_node_exits_if_its_id_was_reused() {
+    let mut cluster = Cluster::with_options(3, &[]).await;
+    cluster.node(3).terminate().await;
+    cluster.remove(3).await;
+    let (first, elsewhere) = (
+        cluster.node(1).address.clone(),
+        Cluster::with_options(0, &[]).await,
+    );
+    let mut replacement = elsewhere.make(3);
+    replacement.spawn(&["--join", &first]).unwrap();
+    replacement.ready().await.unwrap();
+    cluster.node(3).spawn(&["--join", &first]);
+    assert!(!cluster.node(3).ended().await.success());
+    assert!(cluster.node(3).log().contains("already a voter"));
+    replacement.kill().unwrap();
+}
+
+/// The refusal does not depend on the leader having noticed the failure.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_must_leave_a_reachable_majority() {
+    let mut cluster = Cluster::start(3).await;
+    let (client, first) = (cluster.client().await, cluster.node(1).address.clone());
+    cluster.node(3).kill();
+    let run = async |line: &str| {
+        finished(program().args(line.split(' ')).args(["--servers", &first])).await
+    };
+    let (removed, demoted, (status, body)) = tokio::join!(
+        client.remove(2),
+        run("cluster assign 1 standby"),
+        exchange(&first, "DELETE /remove", r#"{"id":"2"}"#),
+    );
+    assert!(status.starts_with("400") && !demoted.status.success());
+    for reason in [
+        removed.unwrap_err().to_string(),
+        text(&demoted.stderr),
+        body,
+    ] {
+        assert!(reason.contains("[3] did not respond"), "{reason}");
+    }
+    client.execute("CREATE TABLE t(a)", ()).await.unwrap();
+
+    // A forced change waits in the log for the missing voter.
+    let before = cluster.status(1).await.unwrap().last;
+    tokio::join!(run("cluster remove 2 --force"), async {
+        eventually("the change is in the log", async || {
+            cluster.status(1).await.filter(|it| it.last > before)
+        })
+        .await;
+        cluster.node(3).start(&[]).await;
+    });
+    have_roles(&client, &[(1, Role::Voter), (3, Role::Voter)]).await;
+}
+
+/// A standby that has just died still counts as caught up, and the only voter would depend on it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dead_standby_is_not_promoted() {
+    let mut cluster = Cluster::with_options(2, &["--voters", "1", "--latency-ms", "30"]).await;
+    let client = cluster.client().await;
+    cluster.caught_up(2).await;
+    cluster.node(2).kill();
+    let refused = client.assign(2, Role::Voter).await.unwrap_err();
+    assert!(
+        refused.to_string().contains("does not respond"),
+        "{refused}"
+    );
+    client.execute("CREATE TABLE t(a)", ()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_is_yielded_to_a_lower_weight() {
+    let mut cluster = Cluster::with_options(0, &["--yield-leadership", "--latency-ms", "50"]).await;
+    cluster
+        .add(1)
+        .start(&["--bootstrap", "--weight", "10"])
+        .await;
+    let first = cluster.node(1).address.clone();
+    cluster
+        .add(2)
+        .start(&["--join", &first, "--weight", "10"])
+        .await;
+    cluster.add(3).start(&["--join", &first]).await;
+    eventually("node 3 leads", async || {
+        cluster.status(3).await.filter(|it| it.leads)
     })
     .await;
-    let others: Vec<u64> = (1..=3).filter(|id| *id != removed).collect();
-    for id in others {
-        assert!(!cluster.node(id).log().contains("was removed"));
-    }
 }
 
 /// The leader stops dialling a removed node, which would waste resources on small machines.

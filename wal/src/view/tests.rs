@@ -379,6 +379,16 @@ fn closed_means_closed() {
     assert!(view.take().is_none());
 }
 
+/// Closing does not wait for a read, whose result is then discarded.
+#[test]
+fn a_read_that_overlaps_the_close_fails() {
+    let view = view();
+    assert!(matches!(
+        view.read_if_open(|| view.close()),
+        Err(ViewError::Closed)
+    ));
+}
+
 #[derive(Debug, Clone)]
 enum Step {
     Write {

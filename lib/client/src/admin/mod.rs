@@ -96,12 +96,28 @@ impl Client {
         self.change(Request::Assign { id, role }).await
     }
 
-    /// Removes a node.
+    /// Removes a node. Ferrolite refuses this, like a change of role, unless a majority of the resulting voters is reachable.
     ///
     /// # Errors
     /// Same as [`add`](Self::add).
     pub async fn remove(&self, id: u64) -> Result<()> {
         self.change(Request::Remove { id }).await
+    }
+
+    /// Like [`assign`](Self::assign), even if the cluster then has no quorum until unreachable voters return.
+    ///
+    /// # Errors
+    /// Same as [`add`](Self::add). Without a quorum the change cannot commit, so its outcome is unknown.
+    pub async fn force_assign(&self, id: u64, role: Role) -> Result<()> {
+        self.change(Request::ForceAssign { id, role }).await
+    }
+
+    /// Like [`remove`](Self::remove), even if the cluster then has no quorum until unreachable voters return.
+    ///
+    /// # Errors
+    /// Same as [`force_assign`](Self::force_assign).
+    pub async fn force_remove(&self, id: u64) -> Result<()> {
+        self.change(Request::ForceRemove { id }).await
     }
 
     /// Transfers leadership to a node and waits until it is the leader. With id 0, the current leader selects the

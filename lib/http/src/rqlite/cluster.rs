@@ -88,7 +88,10 @@ pub(super) async fn remove<N: Node>(
     call: Call,
 ) -> Result<Response<Body>, Refusal> {
     let member = named(&service.read_small_body(call.upload).await?.bytes)?;
-    service.node.remove(member).await?;
+    match call.parameters.has("force") {
+        true => service.node.force_remove(member).await?,
+        false => service.node.remove(member).await?,
+    }
     Ok(reply::empty(StatusCode::OK))
 }
 

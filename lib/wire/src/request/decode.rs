@@ -4,8 +4,8 @@ use bytes::Bytes;
 
 use super::{
     CHANGES_FROM_FIRST, CHANGES_FROM_POSITION, CHANGES_UNTIL_NOW, CHANGES_WITH_USERS, ChangesFrom,
-    DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, MAX_NAMES, Request,
-    STATUS_STATEMENTS, Secret, kind,
+    DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, MAX_NAMES, MEMBERSHIP_FORCE,
+    Request, STATUS_STATEMENTS, Secret, kind,
 };
 use crate::changes::{History, Position};
 use crate::field::Reader;
@@ -75,15 +75,20 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
             id: r.u64("a node id")?,
             address: r.text()?,
         },
-        kind::ASSIGN => Request::Assign {
-            id: r.u64("a node id")?,
-            role: match r.remaining() {
+        kind::ASSIGN => {
+            let id = r.u64("a node id")?;
+            let role = match r.remaining() {
                 0 => Role::Voter,
                 _ => Role::from_code(r.u64("a role")?)?,
-            },
-        },
-        kind::REMOVE => Request::Remove {
-            id: r.u64("a node id")?,
+            };
+            match r.u64("flags") {
+                Ok(MEMBERSHIP_FORCE) => Request::ForceAssign { id, role },
+                _ => Request::Assign { id, role },
+            }
+        }
+        kind::REMOVE => match (r.u64("a node id")?, r.u64("flags")) {
+            (id, Ok(MEMBERSHIP_FORCE)) => Request::ForceRemove { id },
+            (id, _) => Request::Remove { id },
         },
         kind::DUMP => Request::Dump { name: r.text()? },
         kind::CLUSTER => Request::Cluster {

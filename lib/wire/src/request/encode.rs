@@ -4,7 +4,8 @@ use bytes::BytesMut;
 
 use super::{
     CHANGES_FROM_FIRST, CHANGES_FROM_POSITION, CHANGES_UNTIL_NOW, CHANGES_WITH_USERS, ChangesFrom,
-    DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, Request, STATUS_STATEMENTS, kind,
+    DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, MEMBERSHIP_FORCE, Request,
+    STATUS_STATEMENTS, kind,
 };
 use crate::WireError;
 use crate::changes::{History, Position};
@@ -47,8 +48,8 @@ impl Request {
             Self::Interrupt { .. } => kind::INTERRUPT,
             Self::Connect { .. } => kind::CONNECT,
             Self::Add { .. } => kind::ADD,
-            Self::Assign { .. } => kind::ASSIGN,
-            Self::Remove { .. } => kind::REMOVE,
+            Self::Assign { .. } | Self::ForceAssign { .. } => kind::ASSIGN,
+            Self::Remove { .. } | Self::ForceRemove { .. } => kind::REMOVE,
             Self::Dump { .. } => kind::DUMP,
             Self::Cluster { .. } => kind::CLUSTER,
             Self::Transfer { .. } => kind::TRANSFER,
@@ -87,8 +88,8 @@ impl Request {
             Self::Interrupt { .. } => "INTERRUPT",
             Self::Connect { .. } => "CONNECT",
             Self::Add { .. } => "ADD",
-            Self::Assign { .. } => "ASSIGN",
-            Self::Remove { .. } => "REMOVE",
+            Self::Assign { .. } | Self::ForceAssign { .. } => "ASSIGN",
+            Self::Remove { .. } | Self::ForceRemove { .. } => "REMOVE",
             Self::Dump { .. } => "DUMP",
             Self::Cluster { .. } => "CLUSTER",
             Self::Transfer { .. } => "TRANSFER",
@@ -174,6 +175,15 @@ impl Request {
             Self::Connect { id, address } | Self::Add { id, address } => {
                 put_u64(out, *id);
                 put_text(out, address)?;
+            }
+            Self::ForceAssign { id, role } => {
+                put_u64(out, *id);
+                put_u64(out, role.code());
+                put_u64(out, MEMBERSHIP_FORCE);
+            }
+            Self::ForceRemove { id } => {
+                put_u64(out, *id);
+                put_u64(out, MEMBERSHIP_FORCE);
             }
             Self::Assign { id, role } => {
                 put_u64(out, *id);

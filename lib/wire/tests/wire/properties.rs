@@ -99,6 +99,8 @@ fn request() -> impl Strategy<Value = Request> {
         (any::<u64>(), text()).prop_map(|(id, address)| Request::Add { id, address }),
         (any::<u64>(), role()).prop_map(|(id, role)| Request::Assign { id, role }),
         any::<u64>().prop_map(|id| Request::Remove { id }),
+        (any::<u64>(), role()).prop_map(|(id, role)| Request::ForceAssign { id, role }),
+        any::<u64>().prop_map(|id| Request::ForceRemove { id }),
         text().prop_map(|name| Request::Dump { name }),
         format.prop_map(|format| Request::Cluster { format }),
         any::<u64>().prop_map(|id| Request::Transfer { id }),

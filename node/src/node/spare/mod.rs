@@ -165,20 +165,16 @@ impl Spare {
         };
         let (id, term) = (following.leader.id, following.leader.term);
         let members = following.leader.members.clone();
-        match members.member(self.handle.id).map(|own| own.role) {
+        let role = members.member(self.handle.id).map(|own| own.role);
+        let is_unlisted = role.is_none() || self.is_replaced(&following.leader).await;
+        self.handle
+            .spare_inbox
+            .is_unlisted
+            .send_replace(is_unlisted);
+        match role {
             Some(Role::Spare) => {}
-            None if before.is_spare => {
-                if self.handle.role().is_some() {
-                    log::warn!(
-                        directory:% = self.handle.store.space.directory().display();
-                        "this node was removed from its cluster; you can stop it and delete its data directory"
-                    );
-                }
-                publish(term, None, &members);
-                return None;
-            }
-            // A promoted node is about to hear from the leader.
-            Some(_) if before.is_spare => {
+            // The node was removed, or it was promoted and is about to hear from the leader.
+            _ if before.is_spare => {
                 publish(term, None, &members);
                 return None;
             }
@@ -199,6 +195,29 @@ impl Spare {
         Some(following)
     }
 
+    /// Whether the voter with this node's ID runs on another data directory, because the ID was reused after a removal.
+    async fn is_replaced(&self, leader: &Leader) -> bool {
+        let directory = async {
+            let voter = leader
+                .members
+                .member(self.handle.id)
+                .filter(|it| it.role == Role::Voter)?;
+            let mut node = self.clients.clone().node(&voter.address).await.ok()?;
+            let status: serde_json::Value =
+                serde_json::from_str(&node.status().await.ok()?).ok()?;
+            // This node may have moved, and left its address to a node of another cluster.
+            let follows = status.pointer("/leader/address")?.as_str()?;
+            let is_member = status.get("id")?.as_u64()? == voter.id
+                && follows == leader.members.member(leader.id)?.address;
+            status
+                .pointer("/instance/directory")?
+                .as_u64()
+                .filter(|_| is_member)
+        };
+        let own = u64::from(self.handle.store.run().directory);
+        matches!(timeout(self.timeout(), directory).await, Ok(Some(other)) if other != own)
+    }
+
     /// The current leader: the known one if it still leads, or else the result of a search.
     async fn find(&self, known: Option<Following>, status: &Status) -> Option<Following> {
         if let Some(Following { leader, client }) = known {
@@ -216,7 +235,7 @@ impl Spare {
         let members: Vec<_> = members.filter(|it| it.id != self.handle.id).collect();
         let mut addresses: BTreeSet<String> = members.iter().map(|it| it.address.clone()).collect();
         addresses.extend(self.addresses.announced());
-        if status.is_spare {
+        if status.configuration.is_some() {
             addresses.extend(self.servers.iter().cloned());
         }
         // Another cluster may have taken over an address.
@@ -228,7 +247,9 @@ impl Spare {
             let is_other = |cluster| ![0, cluster].contains(&status.cluster);
             let has_known_member = members.iter().any(|it| is_listed(it.id, &it.address));
             !leader.cluster.is_some_and(is_other)
-                && (has_known_member || leader.members.member(self.handle.id).is_some())
+                && (has_known_member
+                    || leader.cluster == Some(status.cluster)
+                    || leader.members.member(self.handle.id).is_some())
         };
         let leader = Leader::search(&self.clients, addresses, self.timeout(), is_ours).await?;
         Some(Following {

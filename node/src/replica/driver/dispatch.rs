@@ -5,8 +5,8 @@ use ferrolite_consensus::{Body, Event as Input, Message, NodeId, Role};
 use crate::databases::checkpoint::{Job, Outcome};
 use crate::messages::{PageMessage, PeerMessage};
 use crate::replica::event::Event;
-use crate::replica::{Replica, reply};
-use crate::storage::log_writer::Stored;
+use crate::replica::{Fence, Replica, reply};
+use crate::storage::log_writer::{Stored, Work};
 use crate::storage::snapshot::ChunkWritten;
 
 impl Replica {
@@ -42,13 +42,18 @@ impl Replica {
                 self.requests.ended_bootstraps.push((answer, has_tried));
             }
             Event::Claimed(claim) => self.claimed(now, &claim),
+            Event::Copy => self.fence(now, Fence::Copy),
+            Event::RolledBack(starts) => self.rolled_back(starts),
+            Event::PeerStarted => self.send_work(Work::Superblock),
             Event::Submit(submission) => self.submit(now, submission),
             Event::Import(part) => self.import(now, part),
             Event::Delete { name, user, answer } => {
                 self.delete_database(now, name, user.as_deref(), answer);
             }
             Event::Confirm(answer) => self.confirm(now, answer),
-            Event::Change(change, answer) => self.queue_change(now, change, Some(answer)),
+            Event::Change(change, is_forced, answer) => {
+                self.queue_change(now, change, Some((answer, is_forced)))
+            }
             Event::Transfer(target, answer) => self.queue_transfer(now, target, answer),
             // The round that follows continues the handover.
             Event::Drained => {}
@@ -106,7 +111,9 @@ impl Replica {
         if let Body::HeartbeatResponse { round, .. } = message.body {
             self.node.store.counters.round_trips.answered(from, round);
         }
-        self.step(now, Input::Message(message));
+        if self.passes_probation(now, &message) {
+            self.step_checked(now, message);
+        }
         self.send_awaited_commit(from);
         self.check_history(now, from);
     }

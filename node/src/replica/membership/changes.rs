@@ -10,10 +10,13 @@
 //!
 //! When no request is pending, the leader checks whether a member should have another [role](super::roles).
 
+use std::task::Poll;
+
 use ferrolite_consensus::{
     Change, Configuration, Error as Refusal, Incarnation, Index, Member, NodeId, Role,
 };
 
+use super::majority::Probe;
 use crate::error::Error;
 use crate::replica::requests::Requests;
 use crate::replica::{Answer, Replica};
@@ -33,6 +36,8 @@ pub(in crate::replica) struct PendingChange {
     waits_for: Option<Index>,
     /// Whether a step has been made, so that the member named by the goal may already be gone.
     begun: bool,
+    /// `None` if the change is forced.
+    probe: Option<Probe>,
     /// Set once a change that ends this leadership [drains](crate::replica::drain) the sessions.
     pub(in crate::replica) draining_since: Option<u64>,
 }
@@ -83,12 +88,14 @@ impl PendingChange {
 }
 
 impl Replica {
+    /// `request` has the response channel of a client, and whether it forces the change.
     pub(in crate::replica) fn queue_change(
         &mut self,
         now: u64,
         goal: Change,
-        answer: Option<Answer>,
+        request: Option<(Answer, bool)>,
     ) {
+        let (answer, is_forced) = request.unzip();
         if answer.is_none() && self.requests.changes.iter().any(|known| known.goal == goal) {
             return;
         }
@@ -98,6 +105,7 @@ impl Replica {
             deadline_ms: now.saturating_add(CHANGE_TIMEOUT_MS),
             waits_for: None,
             begun: false,
+            probe: (is_forced != Some(true)).then(Probe::default),
             draining_since: None,
         };
         for known in std::mem::take(&mut self.requests.changes) {
@@ -166,6 +174,14 @@ impl Replica {
             let known = |id| self.roles.incarnation(id);
             let step = next_step(self.raft.configuration(), &change.goal, change.begun, known);
             let (goal, deadline_ms) = (change.goal.clone(), change.deadline_ms);
+            let step = match step.map(|steps| (self.poll_majority(now, at, &steps), steps)) {
+                Ok((Poll::Ready(checked), steps)) => checked.map(|()| steps),
+                Ok((Poll::Pending, _)) => {
+                    at += 1;
+                    continue;
+                }
+                Err(refusal) => Err(refusal.into()),
+            };
             let result = match step {
                 Ok(steps) if steps.is_empty() => Ok(()),
                 Ok(_) if !self.drain_for_change(now, at) => return,
@@ -190,7 +206,7 @@ impl Replica {
                         }
                     }
                 },
-                Err(refusal) => Err(refusal.into()),
+                Err(error) => Err(error),
             };
             if let Some(change) = self.requests.changes.remove(at) {
                 if let (Change::SetRole { id, role }, Ok(())) = (&change.goal, &result) {
@@ -198,6 +214,29 @@ impl Replica {
                 }
                 change.end(&mut self.requests, result);
             }
+        }
+    }
+
+    /// Whether the next `steps` of a change leave a [reachable majority](super::majority).
+    fn poll_majority(&mut self, now: u64, at: usize, steps: &[Change]) -> Poll<Result<(), Error>> {
+        let change = self.requests.changes.get_mut(at);
+        let Some(probe) = change.and_then(|change| change.probe.as_mut()) else {
+            return Poll::Ready(Ok(()));
+        };
+        match (probe.poll(&mut self.raft, now, steps), steps) {
+            // A new voter gets more time, because it may be starting.
+            (
+                Poll::Ready(Err(_)),
+                [
+                    step @ Change::SetRole {
+                        role: Role::Voter, ..
+                    },
+                ],
+            ) => {
+                let silent = self.silent(now, step);
+                silent.map_or(Poll::Pending, |error| Poll::Ready(Err(error)))
+            }
+            (checked, _) => checked,
         }
     }
 

@@ -47,10 +47,18 @@ impl Replica {
 
     /// Transfers leadership to another node, if possible, because this node cannot do all of a leader's work.
     pub(in crate::replica) fn hand_over(&mut self, now: u64) {
-        if self.requests.queued_transfers.is_empty() && self.requests.transfers.is_empty() {
+        self.hand_over_to(now, None);
+    }
+
+    pub(in crate::replica) fn is_transferring(&self) -> bool {
+        !self.requests.queued_transfers.is_empty() || !self.requests.transfers.is_empty()
+    }
+
+    pub(in crate::replica) fn hand_over_to(&mut self, now: u64, target: Option<NodeId>) {
+        if !self.is_transferring() {
             // No client waits for it; the outcome is logged.
             let (answer, _) = oneshot::channel();
-            let wanted = self.urgent_transfer(now, None, answer);
+            let wanted = self.urgent_transfer(now, target, answer);
             self.requests.queued_transfers.push(wanted);
         }
     }

@@ -3,5 +3,7 @@
 pub(super) mod bootstrap;
 pub(super) mod changes;
 pub(super) mod leader_transfer;
+mod majority;
+pub(super) mod preference;
 pub(super) mod roles;
 pub(super) mod spares;

@@ -17,10 +17,12 @@
 mod rule;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::task::Poll;
 
 use ferrolite_consensus::{Change, Configuration, Incarnation, Index, Member, NodeId, Role};
 
 use self::rule::{MemberView, wanted};
+use super::majority::Probe;
 use crate::messages::{FreshnessMessage, PageMessage, PeerMessage};
 use crate::options::Options;
 use crate::replica::Replica;
@@ -105,6 +107,7 @@ pub(in crate::replica) struct Roles {
     replaced: BTreeSet<NodeId>,
     /// Non-voters whose role was assigned manually before they had announced their incarnation.
     unmarked: BTreeSet<NodeId>,
+    probe: Probe,
 }
 
 impl Roles {
@@ -274,9 +277,18 @@ impl Replica {
             steps.insert(0, vec![Change::SetIncarnation { id, incarnation: 0 }]);
         }
         // If a candidate has not caught up or does not respond, try the next.
-        let made = steps
-            .into_iter()
-            .find(|step| self.raft.change_membership(now, step).is_ok());
+        let mut made = None;
+        for step in steps {
+            match self.roles.probe.poll(&mut self.raft, now, &step) {
+                Poll::Pending => return,
+                Poll::Ready(Ok(())) if self.raft.change_membership(now, &step).is_ok() => {
+                    made = Some(step);
+                    break;
+                }
+                Poll::Ready(_) => {}
+            }
+        }
+        self.roles.probe = Probe::default();
         if let Some(step) = made {
             log::info!(step:?; "adjusting node roles");
             self.note_replaced(&members, &step);
@@ -369,6 +381,7 @@ impl Replica {
     /// Forgets the role state, which is now another leader's responsibility.
     pub(in crate::replica) fn forget_roles(&mut self) {
         self.roles.earlier_commit = 0;
+        self.roles.probe = Probe::default();
         self.roles.replaced.clear();
         self.roles.unmarked.clear();
         self.roles.steady_since.clear();

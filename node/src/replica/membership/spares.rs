@@ -39,6 +39,10 @@ pub(crate) struct SpareInbox {
     pub(crate) has_questions: Notify,
     /// The latest answer to this node.
     pub(crate) answer: watch::Sender<Option<UsersAnswer>>,
+    /// Whether the leader's list of members lacks this node. It is sent again with each list that the node fetches.
+    pub(crate) is_unlisted: watch::Sender<bool>,
+    /// Set while the node is certain of its removal. An error is the reason why it did not rejoin when it started.
+    pub(crate) removal: watch::Sender<Option<Result<(), String>>>,
 }
 
 /// See the [module](self).

@@ -115,6 +115,9 @@ pub(crate) struct ServeArgs {
     /// Election weight; the node with the lowest weight is preferred as leader
     #[arg(long, value_name = "N", default_value_t = 0)]
     weight: u32,
+    /// As the leader, transfer leadership to a healthy voter with a lower --weight
+    #[arg(long)]
+    yield_leadership: bool,
     /// Target number of voters; use the same odd number on all nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
     voters: u8,
@@ -294,6 +297,7 @@ impl ServeArgs {
         options.latency = Duration::from_millis(self.latency_ms);
         options.failure_domain = self.failure_domain;
         options.weight = self.weight;
+        options.yield_leadership = self.yield_leadership;
         options.voters = self.voters.into();
         options.standbys = self.standbys.into();
         options.manage_roles = !self.no_role_management;
@@ -413,18 +417,25 @@ fn listeners_of(listen_addresses: &[String]) -> Result<Vec<Listener>, Error> {
 
 pub(crate) async fn run(args: ServeArgs) -> ExitCode {
     if let Err(error) = super::log_to_stderr(&args.log_level) {
-        eprintln!("ferrolite serve: {error}");
+        super::print_error(format_args!("ferrolite serve: {error}"));
         return ExitCode::FAILURE;
     }
     if let Err(error) = args.identity.check(&args.key) {
-        eprintln!("ferrolite serve: {error}");
+        super::print_error(format_args!("ferrolite serve: {error}"));
         return ExitCode::from(super::EXIT_USAGE);
     }
+    let id = args.identity.id();
     match serve(args).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("ferrolite serve: {error}");
-            ExitCode::FAILURE
+            let remedy = error
+                .remedy(id)
+                .map_or_else(String::new, |it| format!(". {it}"));
+            super::print_error(format_args!("ferrolite serve: {error}{remedy}"));
+            match super::encryption::is_key_mismatch(&error) {
+                true => ExitCode::from(super::EXIT_USAGE),
+                false => ExitCode::FAILURE,
+            }
         }
     }
 }
@@ -492,13 +503,22 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     }
     // They have been logged, but must stand out at any log level.
     for warning in node.missing_settings() {
-        eprintln!("ferrolite serve: warning: {warning}");
+        super::print_error(format_args!("ferrolite serve: warning: {warning}"));
     }
     let state = state_of(&node, &listen_addresses);
-    say_ready(&state).map_err(|source| Error::Io {
-        what: "writing to standard output".to_owned(),
-        source,
-    })?;
+    // Standard output may be the same blocked pipe as standard error.
+    let line = state.clone();
+    let (said, saying) = tokio::sync::oneshot::channel();
+    if std::thread::Builder::new()
+        .spawn(move || said.send(say_ready(&line)))
+        .is_err()
+    {
+        say_ready(&state).ok();
+    }
+    if let Ok(Ok(Err(source))) = tokio::time::timeout(Duration::from_secs(2), saying).await {
+        let what = "writing to standard output".to_owned();
+        return Err(Error::Io { what, source });
+    }
     notify::ready(&state);
     if args.identity.is_single_node() {
         let (directory, address) = (directory.display(), node.address());
@@ -521,16 +541,18 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         }
         std::future::pending::<()>().await;
     };
+    let mut outcome = Ok(());
     tokio::select! {
         () = reloading => {}
         _ = terminate.recv() => log::info!("SIGTERM: stopping"),
         _ = interrupt.recv() => log::info!("interrupted: stopping"),
         reason = node.failed() => log::error!(reason:%; "stopping after a failure"),
+        removed = node.removed() => outcome = removed,
     }
     notify::stopping("transferring leadership and checkpointing the databases");
     // A second signal skips the graceful shutdown. The next start recovers.
     tokio::select! {
-        stopped = node.shutdown() => return stopped,
+        stopped = node.shutdown() => return stopped.and(outcome),
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
     }
@@ -555,6 +577,7 @@ fn state_of(node: &Node, listen_addresses: &[String]) -> String {
 }
 
 fn say_ready(state: &str) -> std::io::Result<()> {
+    ferrolite_node::LogQueue::drain();
     let mut out = std::io::stdout().lock();
     writeln!(out, "ready: {state}")?;
     out.flush()

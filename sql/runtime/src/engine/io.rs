@@ -276,7 +276,7 @@ impl MainFile {
         if is_unindexed.map_err(|error| from_view(&error))? {
             return Ok(bytes.len());
         }
-        let read = self.view.while_open(|| self.file.read_at(pos, bytes));
+        let read = self.view.read_if_open(|| self.file.read_at(pos, bytes));
         let read = read
             .map_err(|error| from_view(&error))?
             .map_err(|error| from_io(&error, "read of the database file"))?;

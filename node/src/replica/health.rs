@@ -1,34 +1,64 @@
-//! Disk health monitoring: detects a node that cannot write, and moves leadership away from it.
+//! Moves leadership away from a node that cannot do a leader's work.
 //!
-//! A leader that cannot write is worse than none, because followers receive its heartbeats and wait. Two conditions are
-//! checked. The first is *log writes* that do not complete: cloud disks and failing disks hang for a while. The second
-//! is *free space*, checked once a second by the [`Driver`](super::Driver): unneeded log is dropped immediately, and if
-//! that is not enough, the disk counts as full. The same check detects a node that cannot serve for lack of *file
-//! descriptors*.
+//! Such a leader is worse than none, because followers receive its heartbeats and wait. A node is unhealthy while it has a
+//! [`Fault`], or lacks *free space* or *file descriptors*. The [`Driver`](super::Driver) checks the space once a second: unneeded
+//! log is dropped immediately, and if that is not enough, the disk counts as full.
 //!
 //! The other nodes must know, so that leadership goes to one that can write. A node signals the condition with an
 //! election weight of [`UNHEALTHY_WEIGHT`] or more, which is part of every heartbeat response. Older versions do not send such a
 //! weight, but they understand it and transfer leadership to another node if there is one.
 
+use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
-use ferrolite_consensus::NodeId;
+use ferrolite_consensus::{PeerMode, PeerStatus};
 
 use super::Replica;
+use super::vitals::{Fault, Suspicion};
 use crate::storage::disk_space::DiskState;
 use crate::storage::log_writer::{Stored, Work};
 
 /// An election weight greater than any that can be configured.
 pub(crate) const UNHEALTHY_WEIGHT: u32 = 1 << 30;
+/// Added to the weight for a while after a [`Fault`], which may recur as soon as the node serves again.
+const RECOVERING_WEIGHT: u32 = 1 << 29;
+/// Reads count as failing once this many checks have found new errors, which leaves time to repair a bad sector. The count restarts
+/// after the second number of checks without an error.
+const FAILING_AFTER_CHECKS: u64 = 4;
+const READABLE_AFTER_CHECKS: u64 = 5;
+/// A log write that takes this long is a [`Fault`], whatever the election timeout.
+const MAX_LOG_WRITE_MS: u64 = 10_000;
 /// The disk counts as hung when a log write has not completed after this many maximum election timeouts.
 const HANGS_AFTER_TIMEOUTS: u64 = 4;
 /// The disk counts as full after this many consecutive checks find it short of space. After the first, unneeded log is
 /// dropped.
 const FULL_AFTER_CHECKS: u32 = 2;
 
-/// The state of the disk.
-#[derive(Debug)]
+/// A wait that doubles, from 10 to 320 seconds, with each event that follows another within ten minutes.
+#[derive(Debug, Default)]
+pub(super) struct Backoff {
+    wait_ms: u64,
+    expires_at: u64,
+}
+
+impl Backoff {
+    pub(super) const fn wait_ms(&self, now: u64) -> u64 {
+        if now < self.expires_at {
+            self.wait_ms
+        } else {
+            10_000
+        }
+    }
+
+    pub(super) fn note(&mut self, now: u64) {
+        self.wait_ms = (self.wait_ms(now) * 2).min(320_000);
+        self.expires_at = now.saturating_add(600_000);
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
 pub(super) struct Health {
     /// The configured election weight.
     weight: u32,
@@ -46,20 +76,22 @@ pub(super) struct Health {
     starved: u32,
     /// The earliest time for the next leadership transfer.
     may_try_at: u64,
+    /// The number of failed reads at the last check.
+    read_errors: u64,
+    failing_checks: Suspicion,
+    reads_fail: bool,
+    fault: Option<Fault>,
+    recovering_until: u64,
+    recoveries: Backoff,
+    /// When this node last led or followed.
+    leader_contact: u64,
 }
 
 impl Health {
-    pub(super) const fn new(weight: u32) -> Self {
+    pub(super) fn new(weight: u32) -> Self {
         Self {
             weight,
-            waiting: 0,
-            appends: VecDeque::new(),
-            unsynced_bytes: 0,
-            since: None,
-            hangs: false,
-            short: 0,
-            starved: 0,
-            may_try_at: 0,
+            ..Self::default()
         }
     }
 
@@ -69,7 +101,10 @@ impl Health {
     }
 
     const fn is_unhealthy(&self) -> bool {
-        self.hangs || self.short >= FULL_AFTER_CHECKS || self.starved >= FULL_AFTER_CHECKS
+        self.hangs
+            || self.fault.is_some()
+            || self.short >= FULL_AFTER_CHECKS
+            || self.starved >= FULL_AFTER_CHECKS
     }
 }
 
@@ -109,6 +144,13 @@ impl Replica {
 
     /// Handles the result of a check of the data directory.
     pub(super) fn disk_checked(&mut self, now: u64, look: DiskState) {
+        let errors = self.node.store.monitor.read_errors.load(Ordering::Relaxed);
+        let has_new = std::mem::replace(&mut self.health.read_errors, errors) != errors;
+        let checks = self
+            .health
+            .failing_checks
+            .note(has_new, READABLE_AFTER_CHECKS);
+        self.health.reads_fail = checks >= FAILING_AFTER_CHECKS;
         self.health.starved = match self.is_starved() {
             true => self.health.starved.saturating_add(1),
             false => 0,
@@ -158,8 +200,8 @@ impl Replica {
         Some(since.saturating_add(self.disk_timeout_ms() + 1))
     }
 
-    /// Advertises whether this node can write, and transfers leadership if it cannot.
-    pub(super) fn watch_disk(&mut self, now: u64) {
+    /// Advertises whether this node is healthy, and transfers leadership if it is not.
+    pub(super) fn watch_health(&mut self, now: u64) {
         let timeout_ms = self.disk_timeout_ms();
         let since = match self.health.waiting {
             0 => now,
@@ -176,43 +218,95 @@ impl Replica {
                 log::info!("the disk is responding again");
             }
         }
-        // Advertise the condition before transferring, so that no node transfers if all disks fill up together.
-        let has_trouble = hangs || self.health.is_short() || self.health.starved > 0;
-        let weight = self.health.weight.min(UNHEALTHY_WEIGHT - 1);
-        self.raft.set_weight(if has_trouble {
-            weight | UNHEALTHY_WEIGHT
-        } else {
-            weight
-        });
-        if !self.health.is_unhealthy() || !self.raft.is_leader() || now < self.health.may_try_at {
-            return;
+        *self.node.vitals.disk.lock() = match self.health.reads_fail {
+            true => Some(Fault::ReadErrors),
+            false => (now > since.saturating_add(MAX_LOG_WRITE_MS)).then_some(Fault::Writes),
+        };
+        let is_eligible = self.is_eligible(now);
+        let (health, fault) = (&mut self.health, self.node.vitals.fault());
+        health.leader_contact = self.raft.leader_contact().unwrap_or(health.leader_contact);
+        if std::mem::replace(&mut health.fault, fault).is_some() && fault.is_none() {
+            health.recoveries.note(now);
+            health.recovering_until = now.saturating_add(health.recoveries.wait_ms(now));
         }
-        if let Some(healthy) = self.healthy_peer(now) {
-            log::warn!(
-                to = healthy,
-                reason = match (hangs, self.health.is_short()) {
+        // Advertise the condition before transferring, so that no node transfers if all disks fill up together.
+        let penalty =
+            if health.is_unhealthy() || health.is_short() || health.starved > 0 || !is_eligible {
+                UNHEALTHY_WEIGHT
+            } else if now < health.recovering_until {
+                RECOVERING_WEIGHT
+            } else {
+                0
+            };
+        let weight = health.weight.min(RECOVERING_WEIGHT - 1);
+        self.raft.set_weight(weight | penalty);
+        self.yield_leadership(now, weight);
+        if !self.raft.is_leader() {
+            // If it is elected all the same, it waits only for its peers to report their weights.
+            self.health.may_try_at =
+                now.saturating_add(self.raft.options().election_timeout_min_ms);
+        } else if self.health.is_unhealthy() && now >= self.health.may_try_at {
+            self.step_aside(now);
+        }
+    }
+
+    /// Whether this node leaves an election to the others. It stands later, because it may have the only complete log.
+    pub(super) fn defers_election(&self, now: u64) -> bool {
+        let wait_ms = self
+            .raft
+            .options()
+            .election_timeout_max_ms
+            .saturating_mul(2);
+        self.node.vitals.fault().is_some()
+            && now < self.health.leader_contact.saturating_add(wait_ms)
+    }
+
+    /// Transfers leadership to a healthy voter. Without one, this node keeps serving what it can.
+    fn step_aside(&mut self, now: u64) {
+        // This node may be unable to read the entries that a lagging voter needs.
+        let rank = |peer: &PeerStatus| {
+            (
+                peer.mode != PeerMode::Replicate,
+                peer.weight,
+                Reverse(peer.matched),
+            )
+        };
+        let Some(to) = self
+            .healthy_voters(now)
+            .min_by_key(rank)
+            .map(|peer| peer.id)
+        else {
+            return;
+        };
+        match self.health.fault {
+            Some(reason) => {
+                log::warn!(to, reason:%; "this node cannot serve; transferring leadership")
+            }
+            None => log::warn!(
+                to,
+                reason = match (self.health.hangs, self.health.is_short()) {
                     (true, _) => "its disk is not responding",
                     (_, true) => "its disk is full",
                     _ => "it is out of file descriptors or disk space",
                 };
                 "this node cannot write; transferring leadership"
-            );
-            let pause = self.raft.options().transfer_timeout_ms.saturating_mul(2);
-            self.health.may_try_at = now.saturating_add(pause);
-            self.hand_over(now);
+            ),
         }
+        let pause = self.raft.options().transfer_timeout_ms.saturating_mul(2);
+        self.health.may_try_at = now.saturating_add(pause);
+        self.hand_over_to(now, Some(to));
     }
 
-    /// A voter that has responded recently, and reports that it can write.
-    fn healthy_peer(&self, now: u64) -> Option<NodeId> {
+    /// The other voters that have responded to this leader recently, and report that they are healthy.
+    pub(super) fn healthy_voters(&self, now: u64) -> impl Iterator<Item = PeerStatus> {
         let timeout_ms = self.raft.options().election_timeout_max_ms;
-        let members = self.raft.configuration()?;
-        self.raft
-            .peers()
-            .filter(|peer| members.is_voter(peer.id) && peer.weight < UNHEALTHY_WEIGHT)
-            // A peer that has not responded yet has reported no weight.
-            .filter(|peer| peer.matched > 0 && now <= peer.contact_at.saturating_add(timeout_ms))
-            .min_by_key(|peer| peer.weight)
-            .map(|peer| peer.id)
+        let members = self.raft.configuration();
+        self.raft.peers().filter(move |peer| {
+            members.is_some_and(|members| members.voter_ids().contains(&peer.id))
+                && peer.weight < UNHEALTHY_WEIGHT
+                // A peer that has not responded yet has reported no weight.
+                && peer.matched > 0
+                && now <= peer.contact_at.saturating_add(timeout_ms)
+        })
     }
 }
