@@ -1,12 +1,12 @@
 //! Operating-system-specific calls: positional I/O, file permissions, paths and renames.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io;
 #[cfg(unix)]
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use ferrolite_wal::backend::FileExt;
+use ferrolite_wal::backend::{FileExt, paths};
 pub(crate) use ferrolite_wal::backend::{is_removed, remove_file, sync_directory};
 
 use crate::naming::is_device_name;
@@ -30,15 +30,6 @@ pub(crate) fn private_file_options() -> OpenOptions {
     options
 }
 
-/// Creates a directory that only its owner can access, on Unix.
-#[cfg_attr(not(unix), allow(unused_mut))]
-pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
-    let mut builder = DirBuilder::new();
-    #[cfg(unix)]
-    builder.mode(0o700);
-    builder.create(path)
-}
-
 /// Returns the path of the file `name` in `directory`.
 pub(crate) fn entry_path(directory: &Path, name: &str) -> io::Result<PathBuf> {
     if cfg!(windows) && is_device_name(name) {
@@ -50,13 +41,13 @@ pub(crate) fn entry_path(directory: &Path, name: &str) -> io::Result<PathBuf> {
 
 /// Renames a file over another, which may be open. On Windows, a crash may leave `to` removed and `from` in place.
 pub(crate) fn replace_file(from: &Path, to: &Path) -> io::Result<()> {
-    match fs::rename(from, to) {
+    match paths::replace(from, to) {
         // Only NTFS can replace an open file.
         Err(error)
             if cfg!(windows) && error.kind() == io::ErrorKind::PermissionDenied && to.is_file() =>
         {
             remove_file(to)?;
-            fs::rename(from, to)
+            paths::replace(from, to)
         }
         renamed => renamed,
     }

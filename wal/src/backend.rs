@@ -28,6 +28,7 @@ mod dir;
 mod fault;
 mod layer;
 mod mem;
+pub mod paths;
 mod read_only;
 
 pub use descriptors::{is_out_of_descriptors, wait_for_descriptor};
@@ -43,6 +44,17 @@ pub use crate::sys::{FileExt, is_removed, remove_file};
 #[doc(hidden)]
 pub use wait_for_descriptor as once_there_is_a_descriptor;
 
+/// The size of a file system, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Space {
+    /// Equal for all directories that share the space.
+    pub device: u64,
+    /// The capacity.
+    pub total: u64,
+    /// The part that is available to an unprivileged user.
+    pub free: u64,
+}
+
 /// A flat directory of files.
 pub trait Backend: Send + Sync + std::fmt::Debug {
     /// Returns the names of all files, in no particular order.
@@ -57,7 +69,8 @@ pub trait Backend: Send + Sync + std::fmt::Debug {
     /// Returns [`io::ErrorKind::NotFound`] if the file does not exist and `create` is false, or any other I/O error.
     fn open(&self, name: &str, create: bool) -> io::Result<Arc<dyn BackendFile>>;
 
-    /// Renames `from` to `to`, replacing any existing file with that name.
+    /// Renames `from` to `to`, replacing any existing file with that name. If `to` is a [link](Self::link_target), its target is
+    /// replaced, and open handles of `from` must not be used further.
     ///
     /// # Errors
     /// Returns [`io::ErrorKind::NotFound`] if `from` does not exist, or any other I/O error.
@@ -76,6 +89,19 @@ pub trait Backend: Send + Sync + std::fmt::Debug {
     /// Returns an error if durability cannot be guaranteed. Do not retry: a later success does not prove that the same
     /// changes are durable.
     fn sync(&self) -> io::Result<()>;
+
+    /// If `name` is a symbolic link, returns the directory and the name of its file. A replacement is best written there.
+    ///
+    /// # Errors
+    /// Fails like [`paths::resolve`].
+    fn link_target(&self, _name: &str) -> io::Result<Option<(Arc<dyn Backend>, String)>> {
+        Ok(None)
+    }
+
+    /// Returns the size of the directory's file system, if it is known.
+    fn space(&self) -> Option<Space> {
+        None
+    }
 }
 
 /// An open file of a [`Backend`].
@@ -118,6 +144,19 @@ pub trait BackendFile: Send + Sync + std::fmt::Debug {
     /// Returns an error if durability cannot be guaranteed. Do not retry: the operating system may have discarded the
     /// data, so a later success proves nothing.
     fn sync(&self) -> io::Result<()>;
+
+    /// The size of the blocks that a torn write destroys as a whole. An append must not touch a block with durable data.
+    fn block_bytes(&self) -> u32 {
+        1
+    }
+
+    /// Writes bytes that the file already has at `offset`, so that the next sync covers them. A crash cannot destroy them.
+    ///
+    /// # Errors
+    /// Returns any I/O error.
+    fn rewrite_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
+        self.write_at(offset, buf)
+    }
 }
 
 /// Reads exactly `buf.len()` bytes at `offset`.

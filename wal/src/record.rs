@@ -3,7 +3,8 @@
 //! ```text
 //!  0  u32  payload length in bytes
 //!  4  u8   kind, defined by the caller
-//!  5  [3]  zero
+//!  5  u8   gap: unused bytes before the next record, in units of 8
+//!  6  [2]  zero
 //!  8  u64  index, 1 to 2^60
 //! 16  u64  term, 1 to 2^60
 //! 24  u64  term of the previous entry (index - 1)
@@ -56,6 +57,7 @@ pub(crate) struct RecordAddress {
 pub(crate) struct RecordHeader {
     pub len: u32,
     pub kind: u8,
+    pub gap: u8,
     pub index: u64,
     pub term: u64,
     pub prev_term: u64,
@@ -72,7 +74,7 @@ impl RecordHeader {
         let mut at = fields.iter_mut();
         let mut put = |field: &[u8]| at.by_ref().zip(field).for_each(|(to, from)| *to = *from);
         put(&self.len.to_le_bytes());
-        put(&[self.kind, 0, 0, 0]);
+        put(&[self.kind, self.gap, 0, 0]);
         put(&self.index.to_le_bytes());
         put(&self.term.to_le_bytes());
         put(&self.prev_term.to_le_bytes());
@@ -91,12 +93,13 @@ impl RecordHeader {
         let index = get_u64(bytes, 8).filter(|index| *index != 0)?;
         let fields: [u8; 44] = array(bytes, 0)?;
         let checksum = get_u32(bytes, 44)?;
-        if array::<3>(bytes, 5)? != [0; 3] || header_checksum(address, &fields) != checksum {
+        if array::<2>(bytes, 6)? != [0; 2] || header_checksum(address, &fields) != checksum {
             return None;
         }
         let header = RecordHeader {
             len: get_u32(bytes, 0)?,
             kind: get_u8(bytes, 4)?,
+            gap: get_u8(bytes, 5)?,
             index,
             term: get_u64(bytes, 16)?,
             prev_term: get_u64(bytes, 24)?,
@@ -145,6 +148,7 @@ mod tests {
         let header = RecordHeader {
             len: 5,
             kind: 3,
+            gap: 4,
             index: 7,
             term: 2,
             prev_term: 1,

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //!   0  [8]  "FLWALSEG"
-//!   8  u32  format version, 1
+//!   8  u32  format version: 2 if records may have gaps, otherwise 1
 //!  12  u32  CRC-32 of bytes 0 to 12
 //!  16  u64  segment number, from 1; also in the file name, in hexadecimal
 //!  24  u64  position: the total length of all earlier segment files
@@ -33,8 +33,8 @@ use crate::bytes_le::{get_u32, get_u64, slice};
 use crate::error::Error;
 use crate::format::{MAX_NUMBER, check_prefix, is_disk_full, prefix};
 
-/// Version of the segment format that this program writes, and the newest that it reads.
-pub const FORMAT_VERSION: u32 = 1;
+/// The newest version of the segment format that this program reads and writes.
+pub const FORMAT_VERSION: u32 = 2;
 /// Offset of the first record.
 pub(crate) const RECORDS_AT: u32 = 4096;
 /// Offset of the second header copy.
@@ -64,11 +64,13 @@ pub(crate) struct SegmentHeader {
     pub link: u32,
     /// Whether all earlier segments are obsolete, as in a new log or after a snapshot is installed.
     pub start: bool,
+    /// Whether records may have gaps, which version 1 lacks.
+    pub has_gaps: bool,
 }
 
 impl SegmentHeader {
     pub fn encode(&self) -> Vec<u8> {
-        let mut header = prefix(MAGIC, FORMAT_VERSION);
+        let mut header = prefix(MAGIC, if self.has_gaps { FORMAT_VERSION } else { 1 });
         for field in [
             self.number,
             self.position,
@@ -145,6 +147,7 @@ fn decode_copy(copy: &[u8]) -> Option<SegmentHeader> {
         prev_first: number_at(72)?,
         link: get_u32(copy, 80)?,
         start: get_u32(copy, 84)? & FLAG_START != 0,
+        has_gaps: get_u32(copy, 8)? > 1,
     })
 }
 
@@ -243,6 +246,7 @@ mod tests {
 
     fn header() -> SegmentHeader {
         SegmentHeader {
+            has_gaps: false,
             number: 3,
             position: 8192,
             file_len: 65536,
@@ -284,7 +288,7 @@ mod tests {
             error,
             Error::NewerFormat {
                 found: 9,
-                supported: 1,
+                supported: 2,
                 ..
             }
         ));

@@ -77,7 +77,6 @@ impl SlotFile {
         kind: SlotKind,
         payload: &[u8],
     ) -> Result<SlotFile, Error> {
-        let temporary = format!("{}.new", kind.name);
         let failed = |e| {
             if is_disk_full(&e) {
                 Error::Full {
@@ -88,6 +87,13 @@ impl SlotFile {
                 Error::at("create", kind.name, e)
             }
         };
+        let target = backend.link_target(kind.name).map_err(failed)?;
+        let (backend, name) = target
+            .as_ref()
+            .map_or((backend, kind.name), |(directory, name)| {
+                (&**directory, name)
+            });
+        let temporary = format!("{name}.new");
         let file = backend.open(&temporary, true).map_err(failed)?;
         // Discard anything that a crash left under the temporary name.
         file.set_len(0).map_err(failed)?;
@@ -108,7 +114,7 @@ impl SlotFile {
             }),
         };
         slots.save(payload)?;
-        backend.rename(&temporary, kind.name).map_err(failed)?;
+        backend.rename(&temporary, name).map_err(failed)?;
         backend.sync().map_err(failed)?;
         Ok(slots)
     }

@@ -29,18 +29,11 @@ use std::io;
 use std::path::Path;
 
 pub(crate) use lock::LockedFile;
-pub(crate) use platform::{EMFILE, ENFILE, create_directory, open_directory};
-pub use platform::{FileExt, is_removed, remove_file};
-
-/// Opens a file for reading and writing. With `create`, a missing file is created, accessible to its owner only.
-pub(crate) fn open_file(path: &Path, create: bool) -> io::Result<File> {
-    platform::private_file_options()
-        .read(true)
-        .write(true)
-        .create(create)
-        .truncate(false)
-        .open(path)
-}
+pub(crate) use platform::{
+    EMFILE, ENFILE, create_directory, inherit_owner, may_follow, open_directory,
+    private_file_options,
+};
+pub use platform::{FileExt, copy_permissions, is_removed, remove_file, space};
 
 /// Reads at `offset` until `buf` is full or the file ends. Returns the number of bytes read.
 pub(crate) fn read_fully(file: &File, offset: u64, buf: &mut [u8]) -> io::Result<usize> {

@@ -44,6 +44,12 @@ pub(crate) fn content_bytes(layout: Layout) -> usize {
     }
 }
 
+/// The stored size of a file of `len` bytes.
+pub(crate) fn stored_bytes(layout: Layout, len: u64) -> u64 {
+    let size = content_bytes(layout) as u64;
+    SECTOR_BYTES as u64 + len.div_ceil(size) * (size + OVERHEAD_BYTES as u64)
+}
+
 fn corrupt(index: u64) -> io::Error {
     let message = format!("block {index} fails authentication");
     io::Error::new(io::ErrorKind::InvalidData, message)
@@ -265,6 +271,19 @@ impl Blocks<'_> {
                 (offset, buf) = (offset.saturating_add(part.len() as u64), rest);
             }
             self.store(first, &buffer, &originals)?;
+        }
+        Ok(())
+    }
+
+    /// Writes the stored blocks of these bytes again, unchanged.
+    pub(crate) fn rewrite(&self, offset: u64, len: usize) -> io::Result<()> {
+        let size = self.size() as u64;
+        let end = self.position(offset.saturating_add(len as u64).div_ceil(size))?;
+        for at in (self.position(offset / size)?..end).step_by(BUFFER_BYTES) {
+            let mut buffer =
+                vec![0; usize::try_from(end - at).map_or(BUFFER_BYTES, |it| it.min(BUFFER_BYTES))];
+            let read = self.stored.read_at(at, &mut buffer)?;
+            self.stored.write_at(at, buffer.split_at(read).0)?;
         }
         Ok(())
     }

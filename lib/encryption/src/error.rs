@@ -16,17 +16,17 @@ pub enum Error {
     },
     /// The keyring is intact, and none of the keys unwraps it.
     #[error(
-        "wrong encryption key: the directory was encrypted with another one. After a rotation, list the previous key below the new one"
+        "wrong encryption key: the directory was encrypted with another one. After a rotation, list the previous key below the new one. If its file `keys` was replaced, put the original back"
     )]
     WrongKey,
     /// Files are encrypted, but their keyring does not exist.
     #[error(
-        "the directory is encrypted, but its file `keys` is missing; restore that file, or replace the node"
+        "the directory is encrypted, but its file `keys` is missing or corrupt; restore that file, or replace the node"
     )]
     NoKeyring,
     /// Some files are not yet encrypted with the current data key.
     #[error(
-        "a change of the directory's encryption was interrupted; repeat that command, or start the node with its key"
+        "a change of the directory's encryption was interrupted; run `ferrolite encrypt` or `ferrolite decrypt`, or start the node with its key"
     )]
     Interrupted,
     /// The keyring cannot be read or written.
@@ -40,9 +40,57 @@ pub enum Error {
         /// The operating system's error.
         source: io::Error,
     },
+    /// This file is encrypted with a data key that the keyring lacks.
+    #[error(
+        "the file `keys` lacks the data key of `{0}`, so one of them is outdated or from another node; put back the matching file, or replace the node"
+    )]
+    ForeignKeyring(String),
+    /// No file is encrypted, and something else has the keyring's name.
+    #[error(
+        "the directory is not encrypted, but the name `keys` is taken by something that does not belong to its data; move that elsewhere"
+    )]
+    StrayKeyring,
+    /// The key that would protect the directory from now on is not random.
+    #[error(
+        "the new encryption key consists of zeros or text, not of 32 random bytes; generate one with `openssl rand -hex 32`"
+    )]
+    WeakKey,
+    /// A conversion was not begun or continued, because it would fill a disk.
+    #[error("not enough disk space to convert `{file}`: free another {} MiB on its file system, and try again", missing_bytes.div_ceil(1 << 20))]
+    NoSpace {
+        /// The file at which the most space would be missing.
+        file: String,
+        /// How much.
+        missing_bytes: u64,
+    },
 }
 
 impl Error {
+    /// Whether more disk space would help.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        match self {
+            Self::NoSpace { .. } => true,
+            Self::Keyring(error) => error.is_full(),
+            Self::Io { source, .. } => matches!(source.kind(), StorageFull | QuotaExceeded),
+            _ => false,
+        }
+    }
+
+    /// Whether the key, the keyring and the files do not fit together, so that another attempt would fail too.
+    #[must_use]
+    pub fn is_mismatch(&self) -> bool {
+        matches!(
+            self,
+            Self::WrongKey
+                | Self::WeakKey
+                | Self::NoKeyring
+                | Self::ForeignKeyring(_)
+                | Self::StrayKeyring
+        )
+    }
+
     pub(crate) fn io(what: impl Into<String>, source: io::Error) -> Self {
         let what = what.into();
         Self::Io { what, source }

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use ferrolite_wal::backend::{BackendFile, Layer, Layout, Transform};
 use parking_lot::Mutex;
 
-use crate::blocks::{Blocks, is_corrupt};
+use crate::blocks::{Blocks, content_bytes, is_corrupt};
 use crate::cache::Cache;
 use crate::cipher::{Aead, Cipher, KEY_BYTES, fill_random};
 use crate::header::{FileId, Header, KeyId, SECTOR_BYTES};
@@ -21,8 +21,10 @@ pub fn layer_with_key(cipher: Cipher, key: &[u8; KEY_BYTES]) -> Layer {
     Layer::new(Encryption::new(KeyId::default(), cipher, key, 64 << 10))
 }
 
-pub(crate) fn foreign_key() -> io::Error {
-    io::Error::other("the file is encrypted with a data key that this directory does not have")
+fn foreign_key() -> io::Error {
+    io::Error::other(
+        "the file is encrypted with a data key that this directory does not have; put back the file that belongs here, or replace the node",
+    )
 }
 
 /// A data key, and the files that are open with it.
@@ -230,5 +232,17 @@ impl BackendFile for EncryptedFile {
 
     fn sync(&self) -> io::Result<()> {
         self.stored.sync()
+    }
+
+    fn block_bytes(&self) -> u32 {
+        let layout = self
+            .identity
+            .get()
+            .map_or(self.layout, |it| it.header.layout);
+        u32::try_from(content_bytes(layout)).unwrap_or(u32::MAX)
+    }
+
+    fn rewrite_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
+        self.write(|blocks| blocks.rewrite(offset, buf.len()))
     }
 }

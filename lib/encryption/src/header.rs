@@ -61,7 +61,7 @@ impl Header {
         Self::find(&sector)
     }
 
-    fn find(start: &[u8]) -> io::Result<Option<Self>> {
+    pub(crate) fn find(start: &[u8]) -> io::Result<Option<Self>> {
         for copy in start.chunks(SECTOR_BYTES / 2).take(2) {
             let version = checked(copy, 12).and_then(|it| it.strip_prefix(MAGIC)?.first_chunk());
             match version.map(|it| u32::from_le_bytes(*it)) {

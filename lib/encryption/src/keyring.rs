@@ -1,7 +1,8 @@
 //! The data keys of a directory, wrapped by a key-encryption key in a slot file.
 //!
 //! Every change replaces that file atomically. Before the first file is converted, it records that a conversion is in progress, with all
-//! keys that files may have. Any later conversion can therefore continue from a crash, in either direction.
+//! keys that files may have. Any later conversion can therefore continue from a crash, in either direction. A data key is dropped
+//! only after every file has been examined and converted.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,10 +12,10 @@ use ferrolite_wal::{SlotFile, SlotKind};
 use zeroize::Zeroizing;
 
 use crate::cipher::{Aead, Cipher, KEY_BYTES, NONCE_BYTES, TAG_BYTES, fill_random};
-use crate::conversion::{StoredFile, convert};
+use crate::conversion::{Plan, StoredFile};
 use crate::error::Error;
 use crate::file::Encryption;
-use crate::header::KeyId;
+use crate::header::{Header, KeyId};
 use crate::key_source::{Key, Keys};
 
 /// The name of the keyring's file.
@@ -125,7 +126,19 @@ impl Keyring {
         let sealed =
             fill_random(&mut nonce).and_then(|()| aead.seal(&nonce, &KIND.magic, &mut message));
         sealed.map_err(|error| Error::io("wrapping the data key", error))?;
-        SlotFile::create(root, KIND, &message)?;
+        match SlotFile::create(root, KIND, &message) {
+            Err(full) if full.is_full() => {
+                // This needs no space. The second write erases the previous value.
+                let Some((slots, _)) = SlotFile::open(root, KIND)? else {
+                    return Err(full.into());
+                };
+                slots
+                    .save(&message)
+                    .and_then(|()| slots.save(&message))
+                    .map_err(|_| full)?;
+            }
+            created => drop(created?),
+        }
         Ok(())
     }
 
@@ -134,51 +147,77 @@ impl Keyring {
     }
 
     /// Unlocks a directory, switches it to the current key, and completes any conversion. A directory without a keyring gets one, with
-    /// a data key for `cipher`, and its `files` are encrypted in their order.
+    /// a data key for `cipher`, and its `files` are encrypted in their order. A replacement of the data key that cannot
+    /// continue, as on a full disk, is undone.
     ///
     /// # Errors
-    /// Fails like [`unlock`](Self::unlock), with [`Error::NoKeyring`], or if a write fails. The call can be repeated.
+    /// Fails like [`unlock`](Self::unlock) or [`check`](Self::check), with [`Error::NoKeyring`], [`Error::NoSpace`] or
+    /// [`Error::WeakKey`], or if a write fails. The call can be repeated.
     pub fn encrypt(
         root: &dyn Backend,
         keys: &Keys,
         cipher: Cipher,
         files: &[StoredFile],
     ) -> Result<Self, Error> {
-        let mut keyring = match Self::unlock(root, keys)? {
-            Some(keyring) => keyring,
-            None => {
-                for file in files {
-                    if file.is_encrypted()? {
-                        return Err(Error::NoKeyring);
-                    }
-                }
-                let keyring = Self {
-                    current: DataKey::generate(cipher)?,
-                    previous: None,
-                    is_converting: true,
-                    key_version: 1,
-                    wrapping: keys.current.clone(),
-                };
-                keyring.save(root)?;
-                keyring
-            }
+        if let Some(mut keyring) = Self::unlock(root, keys)? {
+            keyring.check(files)?;
+            keyring.finish_conversion(root, files)?;
+            keyring.rotate(root, keys)?;
+            return Ok(keyring);
+        }
+        let current = DataKey::generate(cipher)?;
+        let plan = Plan::new(files.iter(), &[], Some(&current.encryption(0)))?;
+        let mut keyring = Self {
+            current,
+            previous: None,
+            is_converting: true,
+            key_version: 1,
+            wrapping: keys.new_key()?,
         };
-        keyring.rotate(root, keys)?;
-        keyring.finish_conversion(root, files)?;
+        keyring.save(root)?;
+        keyring.complete(root, plan)?;
         Ok(keyring)
+    }
+
+    /// Checks that the keyring belongs to `files`, by the first of them that is encrypted. Writes nothing.
+    ///
+    /// # Errors
+    /// Returns [`Error::ForeignKeyring`] or [`Error::StrayKeyring`] if it does not, or the error of a read.
+    pub fn check(&self, files: &[StoredFile]) -> Result<(), Error> {
+        let (keys, mut has_plaintext) = (self.encryptions(), false);
+        for file in files {
+            match file.examine(&keys)? {
+                (_, Some(_)) => return Ok(()),
+                (len, None) => has_plaintext |= len > 0,
+            }
+        }
+        match has_plaintext && (!self.is_converting || self.previous.is_some()) {
+            true => Err(Error::StrayKeyring),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether a file that begins with these 512 or more bytes needs one of the data keys.
+    #[must_use]
+    pub fn is_needed_by(&self, start: &[u8]) -> bool {
+        matches!(Header::find(start), Ok(Some(header)) if self.data_keys().any(|it| it.id == header.key))
     }
 
     /// Wraps the data key with the current one of `keys`. Returns false if it already is.
     ///
     /// # Errors
-    /// Returns an error if the write fails. The stored keyring then has either key.
+    /// Returns [`Error::WrongKey`] unless `keys` includes the present key, [`Error::WeakKey`], or the error of a write. After the last,
+    /// the stored keyring has either key.
     pub fn rotate(&mut self, root: &dyn Backend, keys: &Keys) -> Result<bool, Error> {
         if self.wrapping == keys.current {
             return Ok(false);
         }
+        if !keys.previous.contains(&self.wrapping) {
+            return Err(Error::WrongKey);
+        }
         let rotated = Self {
             key_version: self.key_version.saturating_add(1),
-            wrapping: keys.current.clone(),
+            wrapping: keys.new_key()?,
             ..self.clone()
         };
         rotated.save(root)?;
@@ -189,7 +228,8 @@ impl Keyring {
     /// Encrypts all `files` again, with a new data key for `cipher`.
     ///
     /// # Errors
-    /// Returns an error if a file cannot be read or written. [`encrypt`](Self::encrypt) then completes the change.
+    /// Returns an error if a file cannot be read or written. [`encrypt`](Self::encrypt) then completes or undoes the change.
+    /// [`Error::NoSpace`] and [`Error::ForeignKeyring`] are detected before it begins.
     pub fn replace_data_key(
         mut self,
         root: &dyn Backend,
@@ -201,9 +241,10 @@ impl Keyring {
             &mut self.current,
             DataKey::generate(cipher)?,
         ));
+        let plan = self.plan(files)?;
         self.is_converting = true;
         self.save(root)?;
-        self.finish_conversion(root, files)?;
+        self.complete(root, plan)?;
         Ok(self)
     }
 
@@ -212,12 +253,14 @@ impl Keyring {
     /// # Errors
     /// Returns an error if a file cannot be read or written. The call can be repeated, or undone by [`encrypt`](Self::encrypt).
     pub fn decrypt(mut self, root: &dyn Backend, files: &[StoredFile]) -> Result<(), Error> {
+        self.check(files)?;
         if self.previous.is_some() {
             self.finish_conversion(root, files)?;
         }
+        let plan = Plan::new(files.iter().rev(), &self.encryptions(), None)?;
         self.is_converting = true;
         self.save(root)?;
-        convert(files.iter().rev(), &self.encryptions(), None)?;
+        plan.run()?;
         let removed = root.remove(KEYRING_FILE).and_then(|()| root.sync());
         removed.map_err(|error| Error::io("removing the keyring", error))
     }
@@ -230,8 +273,26 @@ impl Keyring {
         if !self.is_converting {
             return Ok(());
         }
+        let finished = self.plan(files).and_then(|it| self.complete(root, it));
+        match (finished, &mut self.previous) {
+            // The stored keyring has both keys, so the files may return to the previous one.
+            (Err(error), Some(previous)) => {
+                std::mem::swap(&mut self.current, previous);
+                self.plan(files)
+                    .and_then(|it| self.complete(root, it))
+                    .or(Err(error))
+            }
+            (finished, _) => finished,
+        }
+    }
+
+    fn plan(&self, files: &[StoredFile]) -> Result<Plan, Error> {
         let keys = self.encryptions();
-        convert(files.iter(), &keys, keys.first())?;
+        Plan::new(files.iter(), &keys, keys.first())
+    }
+
+    fn complete(&mut self, root: &dyn Backend, plan: Plan) -> Result<(), Error> {
+        plan.run()?;
         (self.previous, self.is_converting) = (None, false);
         self.save(root)
     }

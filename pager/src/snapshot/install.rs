@@ -257,8 +257,8 @@ impl PendingInstall {
             .map(|database| (database.name.as_str(), database.pages))
     }
 
-    /// Replaces all databases in `databases_dir` with those of the snapshot. The directory must be on the same file
-    /// system.
+    /// Replaces all databases in `databases_dir` with those of the snapshot. On another file system, they are
+    /// copied.
     ///
     /// This is idempotent. The databases must not be accessed concurrently, and a [`PageFile`](crate::PageFile) that
     /// was opened earlier becomes invalid.

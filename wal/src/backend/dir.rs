@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::{Backend, BackendFile, wait_for_descriptor};
+use super::{Backend, BackendFile, Space, paths, wait_for_descriptor};
 use crate::error::Error;
 use crate::sys::{self, LockedFile};
 
@@ -47,10 +47,10 @@ impl DirBackend {
         let failed = |operation, source: io::Error| {
             Error::at(operation, &path.display().to_string(), source)
         };
-        make_directory(&path).map_err(|e| failed("create directory", e))?;
+        make_directory(&path, sys::create_directory).map_err(|e| failed("create directory", e))?;
         let lock_path = path.join(LOCK_FILE);
         let mut lock =
-            sys::open_file(&lock_path, true).map_err(|e| failed("open lock file of", e))?;
+            paths::open_file(&lock_path, true).map_err(|e| failed("open lock file of", e))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -63,8 +63,8 @@ impl DirBackend {
         }
         lock.set_len(0)
             .map_err(|e| failed("write lock file of", e))?;
-        lock.write_all(format!("{}\n", std::process::id()).as_bytes())
-            .map_err(|e| failed("write lock file of", e))?;
+        // The process ID only serves messages, and must not keep a command from a full disk.
+        drop(lock.write_all(format!("{}\n", std::process::id()).as_bytes()));
         Ok(DirBackend {
             path,
             lock: Arc::new(LockedFile(lock)),
@@ -78,7 +78,7 @@ impl DirBackend {
     /// single path component.
     pub fn subdirectory(&self, name: &str) -> Result<DirBackend, Error> {
         let path = child_path(&self.path, name)
-            .and_then(|path| make_directory(&path).map(|()| path))
+            .and_then(|path| make_directory(&path, paths::create_directory).map(|()| path))
             .map_err(|e| Error::at("create directory", name, e))?;
         Ok(DirBackend {
             path,
@@ -111,12 +111,15 @@ pub(super) fn child_path(directory: &Path, name: &str) -> io::Result<PathBuf> {
     Ok(directory.join(name))
 }
 
-/// Returns the names of all regular files except the lock file.
+/// Returns the names of all regular files except the lock file. A link counts as its target, and as a file if that is missing.
 pub(super) fn list(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        if sys::is_removed(&entry) || !entry.file_type()?.is_file() {
+        let kind = entry.file_type()?;
+        let is_linked_file =
+            kind.is_symlink() && !entry.path().metadata().is_ok_and(|it| !it.is_file());
+        if sys::is_removed(&entry) || !(kind.is_file() || is_linked_file) {
             continue;
         }
         // This crate never creates names that are not valid UTF-8.
@@ -130,18 +133,18 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Creates the directory `path` and any missing parents, and makes each new entry durable.
-fn make_directory(path: &Path) -> io::Result<()> {
+fn make_directory(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
     let parent = match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => {
-            make_directory(parent)?;
+            make_directory(parent, create)?;
             parent
         }
         _ => Path::new("."),
     };
-    match sys::create_directory(path) {
+    match create(path) {
         Err(e) if e.kind() != io::ErrorKind::AlreadyExists => return Err(e),
         _ => {}
     }
@@ -163,12 +166,12 @@ impl Backend for DirBackend {
 
     fn open(&self, name: &str, create: bool) -> io::Result<Arc<dyn BackendFile>> {
         let path = child_path(&self.path, name)?;
-        let file = sys::open_file(&path, create)?;
+        let file = paths::open_file(&path, create)?;
         Ok(Arc::new(DirFile { file }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        sys::rename(&child_path(&self.path, from)?, &child_path(&self.path, to)?)
+        paths::replace(&child_path(&self.path, from)?, &child_path(&self.path, to)?)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -177,6 +180,23 @@ impl Backend for DirBackend {
 
     fn sync(&self) -> io::Result<()> {
         sync_directory(&self.path)
+    }
+
+    fn link_target(&self, name: &str) -> io::Result<Option<(Arc<dyn Backend>, String)>> {
+        let link = child_path(&self.path, name)?;
+        let target = paths::resolve(&link)?;
+        if target == link {
+            return Ok(None);
+        }
+        let name = target.file_name().and_then(|it| it.to_str());
+        let name = name.ok_or(io::ErrorKind::InvalidFilename)?.to_owned();
+        let (path, lock) = (paths::parent(&target).to_owned(), Arc::clone(&self.lock));
+        Ok(Some((Arc::new(DirBackend { path, lock }), name)))
+    }
+
+    fn space(&self) -> Option<Space> {
+        // Some network file systems report zeros.
+        paths::space(&self.path).ok().filter(|it| it.total > 0)
     }
 }
 

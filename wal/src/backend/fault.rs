@@ -13,15 +13,16 @@ mod file;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use self::file::FaultFile;
 use super::mem::write_into;
-use super::{Backend, BackendFile};
+use super::{Backend, BackendFile, Space};
 
-/// The unit of atomic writes, in bytes.
+/// The unit of atomic writes, in bytes, except in [`FaultBackend::crash_tearing`].
 pub const SECTOR_BYTES: usize = 512;
 
 /// A disk operation, for [`FaultBackend::inject`].
@@ -99,6 +100,8 @@ struct Inode {
     visible: Arc<Vec<u8>>,
     durable: Arc<Vec<u8>>,
     unsynced: Vec<Change>,
+    /// Bad sectors.
+    unreadable: Option<Range<u64>>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -122,6 +125,7 @@ struct Disk {
     directories: BTreeMap<String, Names>,
     faults: Vec<Fault>,
     capacity: Option<u64>,
+    fails_reads: bool,
     /// Number of mutating operations so far.
     changes: u64,
     stop_after: Option<u64>,
@@ -234,6 +238,20 @@ impl FaultBackend {
         self.disk().faults.clear();
     }
 
+    /// Makes every read of the disk fail, or work again. The setting outlasts a crash.
+    pub fn fail_reads(&self, fails: bool) {
+        self.disk().fails_reads = fails;
+    }
+
+    /// Makes reads of these bytes of a file fail, like bad sectors, until one write covers them all or they are set to `None`.
+    pub fn set_unreadable(&self, name: &str, bytes: Option<Range<u64>>) {
+        let mut disk = self.disk();
+        let file = disk.names(&self.directory).visible.get(name).copied();
+        if let Some(file) = file.and_then(|file| disk.files.get_mut(file)) {
+            file.unreadable = bytes;
+        }
+    }
+
     /// Sets the disk's capacity in bytes, or `None` for no limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.disk().capacity = bytes;
@@ -266,7 +284,17 @@ impl FaultBackend {
     /// Simulates a power failure and a restart. `keep` is called for each unsynced part, numbered from 0 in order of
     /// creation, and returns whether that part reached the disk. All handles become invalid. Pending faults and the
     /// stop point are cleared.
-    pub fn crash(&self, mut keep: impl FnMut(usize) -> bool) {
+    pub fn crash(&self, keep: impl FnMut(usize) -> bool) {
+        self.crash_tearing(keep, |len| 0..len);
+    }
+
+    /// Like [`crash`](Self::crash), without atomic sectors. `tear` gets the length of each kept part of a write, and returns which of
+    /// its bytes reached the disk. The others keep their old contents.
+    pub fn crash_tearing(
+        &self,
+        mut keep: impl FnMut(usize) -> bool,
+        mut tear: impl FnMut(usize) -> Range<usize>,
+    ) {
         let mut disk = self.disk();
         let mut part = 0;
         let mut decide = || {
@@ -293,7 +321,11 @@ impl FaultBackend {
                             let (piece, after) = rest.split_at(free_bytes.min(rest.len()));
                             // The same write succeeded before, so it cannot fail here.
                             if decide()
-                                && write_into(Arc::make_mut(&mut file.durable), at, piece).is_err()
+                                && let kept = tear(piece.len())
+                                && let start = at + kept.start as u64
+                                && let Some(bytes @ [_, ..]) = piece.get(kept)
+                                && write_into(Arc::make_mut(&mut file.durable), start, bytes)
+                                    .is_err()
                             {
                                 break;
                             }
@@ -412,6 +444,10 @@ impl NameChange {
     }
 }
 
+fn unreadable() -> io::Error {
+    io::Error::other("input/output error")
+}
+
 fn stopped() -> io::Error {
     io::Error::other("the machine has stopped")
 }
@@ -440,6 +476,9 @@ impl Disk {
             self.count(operation == Operation::Write)?;
         } else if self.stop_after.is_some_and(|limit| self.changes > limit) {
             return Err(stopped());
+        }
+        if self.fails_reads && operation == Operation::Read {
+            return Err(unreadable());
         }
         let matching = |fault: &Fault| fault.operation == operation;
         let due = self
@@ -484,6 +523,16 @@ fn not_found(name: &str) -> io::Error {
 }
 
 impl Backend for FaultBackend {
+    fn space(&self) -> Option<Space> {
+        let disk = self.disk();
+        let total = disk.capacity?;
+        Some(Space {
+            device: 0,
+            total,
+            free: total.saturating_sub(disk.used()),
+        })
+    }
+
     fn list(&self) -> io::Result<Vec<String>> {
         let (mut disk, _) = self.disk.begin(Operation::List, None)?;
         Ok(disk

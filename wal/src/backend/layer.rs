@@ -4,13 +4,13 @@ use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 
-use super::{Backend, BackendFile};
+use super::{Backend, BackendFile, Space};
 
 /// How a file is written and verified. A [`Transform`] chooses its block size by this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Layout {
-    /// Writes begin and end anywhere, and a crash must not affect the bytes next to them. The reader has checksums of its own, so a
-    /// corrupt block may read as arbitrary bytes.
+    /// Writes begin and end anywhere. A crash affects the bytes next to them only if it tears a sector, and then only within their
+    /// [block](BackendFile::block_bytes). The reader has checksums of its own, so a corrupt block may read as arbitrary bytes.
     Records,
     /// Pages of this size, a power of two from 512 to 65,536. A crash during a write may destroy every page that the write touches.
     /// Reading a corrupt page fails with [`io::ErrorKind::InvalidData`].
@@ -96,5 +96,14 @@ impl Backend for Layered {
 
     fn sync(&self) -> io::Result<()> {
         self.stored.sync()
+    }
+
+    fn link_target(&self, name: &str) -> io::Result<Option<(Arc<dyn Backend>, String)>> {
+        let target = self.stored.link_target(name)?;
+        Ok(target.map(|(stored, name)| (self.layer.directory(stored, self.layout), name)))
+    }
+
+    fn space(&self) -> Option<Space> {
+        self.stored.space()
     }
 }

@@ -47,6 +47,7 @@ pub(super) struct Active {
     pub name: String,
     pub file: Arc<dyn BackendFile>,
     pub position: u64,
+    /// Offset at which the space for records ends.
     pub file_len: u32,
     /// Offset of the next record.
     pub end: u32,
@@ -101,6 +102,17 @@ impl Log {
             Some(self.last_index()),
             "the log ends with what was appended"
         );
+        Ok(())
+    }
+
+    /// Allocates the disk space that an append of `records` needs, without appending them.
+    ///
+    /// # Errors
+    /// Returns [`Error::Full`] if the disk is full, or the backend's error.
+    pub fn reserve(&self, records: &[Record]) -> Result<(), Error> {
+        let runs = self.plan(&self.writer.lock(), records)?;
+        let ready = self.ready(&runs)?;
+        self.spares.lock().extend(ready);
         Ok(())
     }
 
@@ -254,8 +266,9 @@ impl Log {
             offset: active.end,
             link: *link,
             term: prev_term,
+            file_len: active.file_len,
         };
-        let placed = encoder.records(records, buffer);
+        let placed = encoder.records(records, active.file.block_bytes(), buffer);
         if let Err(e) = active.file.write_at(u64::from(active.end), buffer) {
             if !is_disk_full(&e) {
                 return Err(self.stop(Error::at("write", &active.name, e)));

@@ -288,12 +288,13 @@ impl Assembled {
         self.writer.end = end.max(durable_end);
         self.writer.link = link;
         self.writer.newest_first = header.prev_index + 1;
+        let is_closed = newest && !can_append(&header, found.last(), file.block_bytes());
         self.writer.active = Some(Active {
             number: header.number,
             name,
             file,
             position: header.position,
-            file_len: header.file_len,
+            file_len: if is_closed { offset } else { header.file_len },
             end: offset,
             next_index: self.map.last_index() + 1,
         });
@@ -383,13 +384,22 @@ impl Assembled {
         let range =
             usize::try_from(from).unwrap_or(usize::MAX)..usize::try_from(end).unwrap_or(usize::MAX);
         if let Some(unsure) = bytes.get(range).filter(|unsure| !unsure.is_empty()) {
-            file.write_at(from, unsure)
+            file.rewrite_at(from, unsure)
                 .map_err(|e| Error::at("write", name, e))?;
         }
         file.sync().map_err(|e| Error::at("sync", name, e))?;
         self.durable = self.durable.max(header.position + end);
         Ok(())
     }
+}
+
+/// Whether appends would leave the blocks of all earlier records alone. They would not if only the start of a batch has survived, or if
+/// the segment was written without gaps.
+fn can_append(header: &SegmentHeader, last: Option<&ScannedRecord>, block_bytes: u32) -> bool {
+    let ends_block = |last: &ScannedRecord| {
+        (last.offset + HEADER_BYTES + last.header.len).next_multiple_of(block_bytes) <= last.end
+    };
+    (header.has_gaps || block_bytes == 1) && last.is_none_or(ends_block)
 }
 
 /// Zeroes the torn tail of the newest segment. Otherwise intact records after the tear could reappear once new writes

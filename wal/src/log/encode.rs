@@ -1,6 +1,6 @@
 //! Sequential encoding of records.
 
-use crate::record::{Record, RecordAddress, RecordHeader, stored_bytes};
+use crate::record::{ALIGNMENT, Record, RecordAddress, RecordHeader, stored_bytes};
 
 /// The placement of an encoded record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,24 +28,41 @@ pub(super) struct Encoder {
     pub link: u32,
     /// Term of the previous entry.
     pub term: u64,
+    /// Length of the segment.
+    pub file_len: u32,
 }
 
 impl Encoder {
     /// Appends the encoded `records` to `out`. They must fit into the segment, and each payload length into a `u32`.
-    pub fn records(&mut self, records: &[Record], out: &mut Vec<u8>) -> Vec<Placed> {
-        records
-            .iter()
-            .map(|record| self.record(record, out))
+    ///
+    /// The last record gets a gap, which `out` omits, so that the next write begins in another block of `block_bytes`.
+    pub fn records(
+        &mut self,
+        records: &[Record],
+        block_bytes: u32,
+        out: &mut Vec<u8>,
+    ) -> Vec<Placed> {
+        let block_bytes = |nth| if nth == records.len() { block_bytes } else { 1 };
+        (1..)
+            .zip(records)
+            .map(|(nth, record)| self.record(record, block_bytes(nth), out))
             .collect()
     }
 
-    fn record(&mut self, record: &Record, out: &mut Vec<u8>) -> Placed {
+    fn record(&mut self, record: &Record, block_bytes: u32, out: &mut Vec<u8>) -> Placed {
         let len = u32::try_from(record.payload.len()).unwrap_or(u32::MAX);
         let offset = self.offset;
+        let end = offset + stored_bytes(len).unwrap_or(0);
+        let next = end
+            .next_multiple_of(block_bytes)
+            .next_multiple_of(ALIGNMENT)
+            .min(self.file_len);
+        let gap = u8::try_from(next.saturating_sub(end) / ALIGNMENT).unwrap_or(0);
         let position = self.position + u64::from(offset);
         let header = RecordHeader {
             len,
             kind: record.kind,
+            gap,
             index: record.index,
             term: record.term,
             prev_term: self.term,
@@ -62,7 +79,7 @@ impl Encoder {
             out,
         );
         self.term = record.term;
-        self.offset += stored_bytes(len).unwrap_or(0);
+        self.offset = end + u32::from(gap) * ALIGNMENT;
         out.extend_from_slice(&record.payload);
         out.resize(out.len().next_multiple_of(8), 0);
         Placed {

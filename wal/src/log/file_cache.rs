@@ -153,4 +153,12 @@ impl BackendFile for SegmentFile {
     fn sync(&self) -> io::Result<()> {
         self.files.get(self.number)?.sync()
     }
+
+    fn block_bytes(&self) -> u32 {
+        self.files.get(self.number).map_or(1, |it| it.block_bytes())
+    }
+
+    fn rewrite_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
+        self.files.get(self.number)?.rewrite_at(offset, buf)
+    }
 }

@@ -89,5 +89,6 @@ fn restore_header(
         prev_first: before.map_or(0, |before| before.prev_index + 1),
         link: record.link,
         start: false,
+        has_gaps: false,
     }))
 }

@@ -47,6 +47,7 @@ impl Log {
         records: &mut Batches<'_>,
     ) -> Result<Vec<Placed>, Error> {
         self.sync_held(writer)?;
+        let block_bytes = spare.file.block_bytes();
         let header = SegmentHeader {
             number: writer.next_number,
             position: writer.next_position,
@@ -58,6 +59,7 @@ impl Log {
             prev_first: writer.newest_first,
             link: writer.link,
             start: purpose == Purpose::Start,
+            has_gaps: block_bytes > 1,
         };
         let mut encoder = Encoder {
             salt: self.salt,
@@ -67,6 +69,7 @@ impl Log {
             offset: RECORDS_AT,
             link: header.link,
             term: prev.1,
+            file_len: header.file_len,
         };
         let name = segment_name(header.number);
         let failed = |e| self.stop(Error::at("begin segment", &name, e));
@@ -81,12 +84,15 @@ impl Log {
             }
         };
         let mut placed = Vec::new();
+        let mut records = records.peekable();
         let mut write = || {
             let (mut at, mut bytes) = (0, header.encode());
             loop {
                 let batch = records.next().transpose()?;
                 if let Some(batch) = &batch {
-                    placed.extend(encoder.records(batch, &mut bytes));
+                    let is_followed = block_bytes > 1 && records.peek().is_some();
+                    let block_bytes = if is_followed { 1 } else { block_bytes };
+                    placed.extend(encoder.records(batch, block_bytes, &mut bytes));
                 }
                 if !bytes.is_empty() {
                     spare.file.write_at(at, &bytes).map_err(map_disk_full)?;

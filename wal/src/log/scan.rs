@@ -15,7 +15,7 @@ const ZEROS: [u8; 1024] = [0; 1024];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ScannedRecord {
     pub offset: u32,
-    /// End offset of the record, including padding.
+    /// End offset of the record, including padding and its gap.
     pub end: u32,
     pub header: RecordHeader,
     pub checksum: u32,
@@ -101,7 +101,8 @@ fn record_at(header: &SegmentHeader, bytes: &[u8], offset: u32) -> Option<Scanne
         slice(bytes, offset as usize, HEADER_BYTES as usize)?,
     )?;
     let end = offset
-        .checked_add(stored_bytes(record.len)?)
+        .checked_add(stored_bytes(record.len)?)?
+        .checked_add(u32::from(record.gap) * ALIGNMENT)
         .filter(|end| *end <= header.file_len)?;
     let payload = slice(bytes, (offset + HEADER_BYTES) as usize, record.len as usize);
     let payload_ok = payload.is_some_and(|payload| crc32fast::hash(payload) == record.payload_crc);

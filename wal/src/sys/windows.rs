@@ -1,10 +1,12 @@
 //! The Windows implementation of the [parent module](super). Files inherit the access control list of their directory.
 
-use std::fs::{self, DirEntry, File, OpenOptions};
+use std::fs::{self, DirEntry, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::windows::fs::{FileExt as _, OpenOptionsExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::backend::Space;
 
 /// `ERROR_TOO_MANY_OPEN_FILES`.
 pub(crate) const ENFILE: i32 = 4;
@@ -61,7 +63,7 @@ impl FileExt for File {
     }
 }
 
-pub(super) fn private_file_options() -> OpenOptions {
+pub(crate) fn private_file_options() -> OpenOptions {
     OpenOptions::new()
 }
 
@@ -114,4 +116,30 @@ pub fn is_removed(entry: &DirEntry) -> bool {
         drop(fs::remove_file(entry.path()));
     }
     is_removed
+}
+
+pub(crate) fn inherit_owner(_path: &Path) {}
+
+/// Does nothing, because a file inherits the access control list of its directory.
+#[allow(clippy::missing_errors_doc)]
+pub fn copy_permissions(_model: &Path, _path: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+pub(crate) fn may_follow(_link: &Metadata, _target: &Metadata) -> bool {
+    true
+}
+
+/// Returns the size of the volume that contains `path`. Volumes of equal capacity count as one device.
+///
+/// # Errors
+/// Returns the operating system's error.
+pub fn space(path: &Path) -> io::Result<Space> {
+    let found = fs4::statvfs(path)?;
+    let (total, free) = (found.total_space(), found.available_space());
+    Ok(Space {
+        device: total,
+        total,
+        free,
+    })
 }

@@ -116,3 +116,23 @@ fn data_of_a_failed_sync_stays_lost() {
     disk.crash(|_| true);
     assert_eq!(content(&disk, "a"), [0, 0, 2, 2, 2, 2]);
 }
+
+#[test]
+fn sectors_tear_and_reads_fail_on_request() {
+    let disk = FaultBackend::new();
+    let file = disk.open("a", true).unwrap();
+    file.write_at(510, b"....").unwrap();
+    file.sync().unwrap();
+    file.write_at(510, b"abcd").unwrap();
+    disk.crash_tearing(|_| true, |len| 1..len);
+    let (file, mut bytes) = (disk.open("a", false).unwrap(), [0; 4]);
+    file.read_at(510, &mut bytes).unwrap();
+    assert_eq!(&bytes, b".b.d");
+    disk.set_unreadable("a", Some(512..514));
+    file.read_at(508, &mut bytes).unwrap();
+    file.read_at(509, &mut bytes).unwrap_err();
+    file.write_at(512, b"cd").unwrap();
+    file.read_at(509, &mut bytes).unwrap();
+    disk.fail_reads(true);
+    file.read_at(0, &mut bytes).unwrap_err();
+}

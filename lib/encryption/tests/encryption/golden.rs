@@ -56,3 +56,22 @@ fn a_newer_format_is_refused() {
     }
     assert_eq!(read(&disk, "a"), prefix);
 }
+
+/// The file is the start of the decrypted segment.
+#[test]
+fn a_segment_with_gaps_has_format_2() {
+    const NAME: &str = "0000000000000001.log";
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/segment-2");
+    let directory = through(&FaultBackend::new(), Layout::Records);
+    let (log, _) = open_log(Arc::clone(&directory)).unwrap();
+    (1..=2).for_each(|index| log.append(&[record(index)]).unwrap());
+    let written = &read(&*directory, NAME)[..6144];
+    if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
+        std::fs::write(&path, written).unwrap();
+    }
+    let golden = std::fs::read(path).unwrap();
+    assert!(golden == written && golden[8] == 2);
+    let plain = FaultBackend::new();
+    write(&plain, NAME, 0, &golden);
+    assert_log(Arc::new(plain), 2);
+}

@@ -29,15 +29,18 @@ fn every_spelling_is_the_same_key() {
         .collect();
     let texts = [
         HEX.to_owned(),
+        format!("{HEX} # January\n"),
+        format!("{}\n{}\n", &HEX[..60], &HEX[60..]),
         format!("{}\n", HEX.to_uppercase()),
         format!("\u{feff} {BASE64}\r\n\r\n"),
         format!("# new\n{}\n# old\n{HEX}\n", "1".repeat(64)),
     ];
-    for text in texts
-        .map(String::into_bytes)
-        .into_iter()
-        .chain([vec![0xab; 32], utf16])
-    {
+    for text in texts.map(String::into_bytes).into_iter().chain([
+        vec![0xab; 32],
+        utf16,
+        [[0xcd; 32], [0xab; 32]].concat(),
+        [&[b'1'; 64][..], b"\n", &[0xab; 32]].concat(),
+    ]) {
         assert!(
             Keyring::unlock(&disk, &load(&text).unwrap())
                 .unwrap()
@@ -54,6 +57,8 @@ fn other_text_is_refused_and_not_repeated() {
         "\n# abab\n",
         &HEX[..32],
         &HEX[..62],
+        &HEX[..60],
+        &format!("{}0", &HEX[..42]),
         &format!("{HEX}ab"),
         &format!("{HEX}\nabab"),
         &HEX.repeat(1000),
@@ -134,4 +139,79 @@ fn a_file_that_has_lost_its_header_is_decrypted() {
     write(&disk, "pages", 0, &[0; HEADER]);
     keyring.decrypt(&disk, &stored_files(&disk)).unwrap();
     assert_whole(&disk);
+}
+
+#[test]
+fn base64_may_be_url_safe_and_unpadded() {
+    let disk = FaultBackend::new();
+    let padded = "+/Ab".repeat(10) + "AbA=";
+    Keyring::encrypt(
+        &disk,
+        &load(padded.as_bytes()).unwrap(),
+        Cipher::fastest(),
+        &[],
+    )
+    .unwrap();
+    for text in [padded.replace("+/", "-_"), padded] {
+        for text in [&text, text.trim_end_matches('=')] {
+            Keyring::unlock(&disk, &load(text.as_bytes()).unwrap())
+                .unwrap()
+                .unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_weak_raw_key_only_opens_what_it_already_encrypts() {
+    let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf8 = "парольпарольпар!\n".as_bytes().to_vec();
+    for raw in [
+        vec![0; 32],
+        utf16("\u{feff}correct horse\r\n"),
+        utf16("\u{feff}парольпароль!\r\n"),
+        utf8,
+    ] {
+        let disk = plain_directory();
+        let encrypt = |keys: Result<Keys, Error>| {
+            Keyring::encrypt(
+                &disk,
+                &keys.unwrap(),
+                Cipher::fastest(),
+                &stored_files(&disk),
+            )
+        };
+        assert!(
+            matches!(encrypt(load(&raw)), Err(Error::WeakKey)),
+            "{raw:?}"
+        );
+        assert_whole(&disk);
+        encrypt(KeySource::bytes(raw[..].try_into().unwrap()).load()).unwrap();
+        assert_eq!(encrypt(load(&raw)).unwrap().key_version(), 1);
+        let rotated = load(&[HEX.as_bytes(), b"\n", &raw].concat());
+        assert_eq!(encrypt(rotated).unwrap().key_version(), 2);
+    }
+}
+
+#[test]
+fn a_rotation_needs_the_present_key() {
+    let (disk, mut keyring) = encrypted();
+    assert!(matches!(
+        keyring.rotate(&disk, &keys(1)),
+        Err(Error::WrongKey)
+    ));
+    Keyring::unlock(&disk, &keys(0xab)).unwrap().unwrap();
+}
+
+#[test]
+fn a_file_with_another_data_key_prevents_a_conversion() {
+    let (disk, keyring) = encrypted();
+    write(&disk, "pages", 0, &read(&encrypted().0, "pages"));
+    let (before, files) = (disk.changes(), stored_files(&disk));
+    let replaced = keyring
+        .clone()
+        .replace_data_key(&disk, Cipher::fastest(), &files);
+    for result in [replaced.map(drop), keyring.decrypt(&disk, &files)] {
+        assert!(matches!(result, Err(Error::ForeignKeyring(name)) if name == "pages"));
+    }
+    assert_eq!(disk.changes(), before);
 }

@@ -10,11 +10,13 @@ mod crashes;
 mod files;
 mod golden;
 mod keys;
+mod space;
 
 use std::sync::Arc;
 
 use ferrolite_encryption::{Cipher, KeySource, Keys, StoredFile, layer_with_key};
 use ferrolite_wal::backend::{Backend, BackendFile, FaultBackend, Layout};
+use ferrolite_wal::{Log, LogOptions, Record, Recovery};
 
 const PAGES: Layout = Layout::Pages(1024);
 /// The stored sizes of the header, of a block of records, and of a page.
@@ -79,5 +81,30 @@ fn stored_files(disk: &FaultBackend) -> [StoredFile; 3] {
 fn assert_whole(directory: &dyn Backend) {
     for (name, _, len) in FILES {
         assert_eq!(read(directory, name), pattern(len), "{name}");
+    }
+}
+
+fn open_log(directory: Arc<dyn Backend>) -> Result<(Log, Recovery), ferrolite_wal::Error> {
+    let mut options = LogOptions::default();
+    (options.segment_bytes, options.salt) = (64 << 10, Some(1));
+    Log::open(directory, options)
+}
+
+fn record(index: u64) -> Record {
+    let payload = pattern([30, 700, 5, 25_000][index as usize % 4]).into();
+    Record {
+        index,
+        term: 1,
+        kind: 0,
+        payload,
+    }
+}
+
+fn assert_log(directory: Arc<dyn Backend>, acknowledged: u64) {
+    let (log, recovery) = open_log(directory).unwrap();
+    assert!(recovery.damaged.is_empty(), "{recovery:?}");
+    assert!(recovery.last_index >= acknowledged);
+    for index in 1..=recovery.last_index {
+        assert_eq!(log.entry(index).unwrap(), record(index));
     }
 }

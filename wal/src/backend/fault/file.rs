@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::super::BackendFile;
 use super::super::mem::{memory_len, read_from, write_into};
-use super::{Change, FaultKind, Inode, Operation, Shared, stopped};
+use super::{Change, FaultKind, Inode, Operation, Shared, stopped, unreadable};
 
 #[derive(Debug)]
 pub(super) struct FaultFile {
@@ -54,6 +54,10 @@ impl BackendFile for FaultFile {
 
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
         self.run(Operation::Read, |file, fault, _| {
+            let end = offset.saturating_add(buf.len() as u64);
+            if matches!(&file.unreadable, Some(bad) if bad.start < end && offset < bad.end) {
+                return Err(unreadable());
+            }
             let wanted = if fault == Some(FaultKind::Half) {
                 buf.len() / 2
             } else {
@@ -79,7 +83,10 @@ impl BackendFile for FaultFile {
                 Some(FaultKind::Misdirected(by)) => (offset.saturating_add(by), buf),
                 _ => (offset, buf),
             };
-            check_capacity(file, offset.saturating_add(bytes.len() as u64), free_bytes)?;
+            let end = offset.saturating_add(bytes.len() as u64);
+            check_capacity(file, end, free_bytes)?;
+            file.unreadable
+                .take_if(|bad| offset <= bad.start && bad.end <= end);
             write_into(Arc::make_mut(&mut file.visible), offset, bytes)?;
             file.unsynced.push(Change::Write {
                 offset,
