@@ -34,7 +34,7 @@
 //! | `certificates` | this node's TLS certificates |
 //! | `metrics` | counters, histograms and recent warnings |
 //! | `environment` | disk, clock, random numbers and threads, which the simulator replaces |
-//! | `scheduling` | concurrency limits for long-running statements |
+//! | `scheduling` | threads, concurrency limits and memory waits for long-running statements |
 //! | `liveness` | detection of dead peer connections |
 //! | `messages` | the messages between nodes |
 //! | `sys` | operating-system calls |
@@ -101,6 +101,8 @@ mod buffers;
 
 mod log_throttle;
 
+mod log_queue;
+
 mod messages;
 
 mod liveness;
@@ -149,6 +151,9 @@ mod embedded;
 
 mod node;
 
+#[cfg(feature = "encryption")]
+pub mod encryption;
+
 pub mod functions;
 
 #[cfg(feature = "simulation")]
@@ -158,8 +163,6 @@ pub mod simulation;
 pub use changes::webhook::WebhookConfig;
 pub use embedded::{ClusterState, ClusterWatch};
 pub use environment::data_directory::DataDirectory;
-#[cfg(feature = "encryption")]
-pub use environment::encryption;
 pub use environment::machine::memory_limit;
 pub use error::Error;
 pub use ferrolite_client::{self as client, Client};
@@ -168,6 +171,7 @@ pub use ferrolite_memory as memory;
 pub use ferrolite_socket::address::check as check_address;
 #[cfg(feature = "tls")]
 pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};
+pub use log_queue::LogQueue;
 pub use metrics::warnings::WarningRecorder;
 pub use node::{Listener, Node, NodeBuilder};
 pub use options::{ChangePositions, Options};

@@ -9,12 +9,14 @@ use bytes::Bytes;
 use ferrolite_backup::{End, Entry, Summary, Time};
 use ferrolite_consensus::{Configuration, EntryKind, Index, Member, Position, Role, SnapshotMeta};
 use ferrolite_wal::Record;
+use ferrolite_wal::backend::paths;
 use ferrolite_wal::frames::PartHeader;
 
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::options::Options;
 use crate::storage;
+use crate::storage::proof::chain::Link;
 use crate::storage::snapshot::{ChunkWritten, Snapshots, Write, last_chunk};
 use crate::storage::store::Store;
 use crate::sys::fs::{FileExt, sync_directory};
@@ -147,6 +149,7 @@ impl Rebuild {
             });
         }
         if !records.is_empty() {
+            self.check_states(&records)?;
             self.store.log.append(&records)?;
         }
         if self.fresh_bytes > REDO_BYTES {
@@ -155,11 +158,34 @@ impl Rebuild {
         Ok(())
     }
 
+    /// Fails unless each transaction builds on the state that the backup has before it.
+    fn check_states(&self, records: &[Record]) -> Result<(), Error> {
+        let entries = records.iter().cloned().filter_map(storage::store::entry);
+        let links: Vec<Link> = entries.map(|entry| Link::of(&entry)).collect();
+        let mut chain = self.store.proof.chain.lock();
+        let checked = chain.check(&links, |name| self.is_wanted(name));
+        checked.map_err(|mismatch| Error::BackupMismatch(mismatch.to_string()))?;
+        links.into_iter().for_each(|link| chain.append(link));
+        Ok(())
+    }
+
+    fn is_wanted(&self, database: &str) -> bool {
+        self.snapshots
+            .only
+            .as_ref()
+            .is_none_or(|only| only == database)
+    }
+
     /// Writes the received entries into the database files, and drops the part of the log that is no longer referenced.
     fn redo(&mut self) -> Result<(), Error> {
-        let only = self.snapshots.only.as_deref();
-        let is_wanted = |name: &str| only.is_none_or(|only| only == name);
-        let done = self.store.redo_of(self.store.log.last_index(), is_wanted)?;
+        self.store.request_proof();
+        let done = match self
+            .store
+            .redo_of(self.last_index(), |name| self.is_wanted(name))
+        {
+            Err(Error::Inconsistent { reason, .. }) => return Err(Error::BackupMismatch(reason)),
+            done => done?,
+        };
         if let Some(anchor) = self.store.anchors.last(done)? {
             self.store.log.drop_prefix(anchor)?;
         }
@@ -242,7 +268,7 @@ impl Rebuilt {
         Ok(path)
     }
 
-    /// Moves a database file to `to`, replacing any file there. `to` must be on the same file system. The move is
+    /// Moves a database file to `to`, or to its target if that is a link. A replaced file passes on its owner and mode. The move is
     /// durable on return.
     ///
     /// # Errors
@@ -253,12 +279,8 @@ impl Rebuilt {
             what: format!("moving {database} to {}", to.display()),
             source,
         };
-        let directory = match to.parent() {
-            Some(parent) if !parent.as_os_str().is_empty() => parent,
-            _ => Path::new("."),
-        };
-        std::fs::rename(from, to)
-            .and_then(|()| sync_directory(directory))
+        paths::replace(&from, to)
+            .and_then(|()| sync_directory(paths::parent(to)))
             .map_err(failed)
     }
 
@@ -271,5 +293,49 @@ impl Rebuilt {
         file.read_at(0, &mut bytes)
             .map_err(|error| Error::io("reading a restored database", error))?;
         Ok(bytes)
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use ferrolite_pager::state::{DatabaseState, StateHasher, Transition};
+    use ferrolite_wal::frames::{PartWriter, TransactionId};
+
+    use super::*;
+
+    fn state(byte: u8) -> DatabaseState {
+        let mut hasher = StateHasher::default();
+        hasher.push(&[byte; 512]);
+        hasher.replacement().to
+    }
+
+    /// Restores transactions that each fill the only page with their index, and name these states.
+    fn restore(states: [(DatabaseState, DatabaseState); 2]) -> Result<(), Error> {
+        let directory = tempfile::tempdir().unwrap();
+        let mut rebuild = Rebuild::begin(Environment::system(directory.path())?, 512, None)?;
+        for (index, (from, to)) in (1_u8..).zip(states) {
+            let mut writer = PartWriter::new("a", 512, TransactionId(index.into(), 0))?;
+            writer.push(1, &[index; 512])?;
+            let from = Some(from);
+            rebuild.entries(vec![Entry {
+                index: index.into(),
+                term: 1,
+                kind: EntryKind::Normal.to_byte(),
+                time: Time::from_micros(1),
+                payload: writer.with_transition(Transition { from, to }).finish(1),
+            }])?;
+        }
+        rebuild.redo()
+    }
+
+    #[test]
+    fn a_transaction_is_not_restored_onto_another_state() {
+        let first = (DatabaseState::EMPTY, state(1));
+        restore([first, (state(1), state(2))]).unwrap();
+        for wrong in [(DatabaseState::EMPTY, state(2)), (state(1), state(3))] {
+            let error = restore([first, wrong]).unwrap_err();
+            assert!(matches!(error, Error::BackupMismatch(_)), "{error}");
+        }
     }
 }

@@ -138,6 +138,30 @@ impl Backup {
     }
 }
 
+/// Fails before the download if the databases of a snapshot cannot fit.
+fn check_space(
+    environment: &Environment,
+    summary: &ferrolite_backup::Summary,
+    only: Option<&str>,
+) -> Result<(), Error> {
+    let wanted = summary
+        .databases
+        .iter()
+        .filter(|(name, _)| only.is_none_or(|only| only == name));
+    let needed = wanted.map(|(_, bytes)| *bytes).fold(0, u64::saturating_add);
+    match environment.disk.space() {
+        Ok(space) if space.total > 0 && space.free < needed => Err(Error::io(
+            format!(
+                "restoring {} MiB with {} MiB free",
+                needed.div_ceil(1 << 20),
+                space.free >> 20
+            ),
+            std::io::ErrorKind::StorageFull.into(),
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// A progress event of a restore or a verification.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -213,6 +237,7 @@ impl Backup {
             summary::add_to(&mut chain, *end, &summary);
             linked = summary::link(&summary).map_or(linked, |link| link.index);
             if let Some(environment) = environment.take() {
+                check_space(&environment, &summary, only)?;
                 rebuild = Some(Rebuild::begin(
                     environment,
                     summary::page_size(&summary)?,

@@ -228,6 +228,20 @@ impl Segment {
         Ok(())
     }
 
+    /// Fills the file's last block with a record that says nothing, so that a torn append cannot destroy the records before it. The
+    /// segment must not end within a transaction.
+    pub(super) fn end_block(&self) -> io::Result<()> {
+        let block = u64::from(self.file.block_bytes());
+        if self.len().is_multiple_of(block) || !self.is_current_version() {
+            return Ok(());
+        }
+        let end = self.len() + (PREFIX_BYTES + MIN_RECORD_BYTES) as u64;
+        let zeros = vec![0; usize::try_from(end.next_multiple_of(block) - end).unwrap_or(0)];
+        let mut record = Vec::new();
+        put(&mut record, Kind::Seen, self.base, "", &zeros);
+        self.append(&record)
+    }
+
     pub(super) fn sync(&self) -> io::Result<()> {
         self.file.sync()
     }
@@ -253,8 +267,12 @@ impl Segment {
             let mut bytes = Bytes::from(bytes);
             let mut records = Vec::new();
             let whole = bytes.len();
-            while let Some(record) = take(&mut bytes)? {
-                records.push((record, at + (whole - bytes.len()) as u64));
+            while let Some(record) = take(&mut bytes).transpose() {
+                match record {
+                    // The next read reports it.
+                    Err(_) if !records.is_empty() => break,
+                    record => records.push((record?, at + (whole - bytes.len()) as u64)),
+                }
             }
             if !records.is_empty() || at.saturating_add(len) >= end {
                 return Ok(records);

@@ -282,6 +282,7 @@ impl SegmentSet {
             put(&mut records, Kind::On, *since, name, b"");
         }
         made.append(&records)?;
+        made.end_block()?;
         made.sync()?;
         self.directory.sync()?;
         let made = Arc::new(made);
@@ -307,10 +308,10 @@ impl SegmentSet {
         Ok(())
     }
 
-    /// Makes all appended records durable.
+    /// Makes all appended records durable. They must not end within a transaction.
     pub(super) fn sync(&self) -> io::Result<()> {
         let last = self.state.lock().segments.values().next_back().cloned();
-        last.map_or(Ok(()), |last| last.sync())
+        last.map_or(Ok(()), |last| last.end_block().and_then(|()| last.sync()))
     }
 
     /// Records that a database is captured after the entry `since`, or no longer captured if that is `None`.

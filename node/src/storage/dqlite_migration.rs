@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 use ferrolite_consensus::Role;
 
-use crate::environment::data_directory::DataDirectory;
+use crate::environment::data_directory::{DataDirectory, is_dqlite_file};
 use crate::error::Error;
 use crate::options::Options;
 use crate::storage::identity::is_data_directory;
@@ -99,18 +99,6 @@ fn refuse_dqlite_files(from: &Path, reason: &str) -> Result<(), Error> {
         }
     }
     Ok(())
-}
-
-/// Whether this is the name of a metadata file, a log segment or a snapshot.
-fn is_dqlite_file(name: &str) -> bool {
-    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    match name.split('-').collect::<Vec<_>>()[..] {
-        ["metadata1" | "metadata2"] => true,
-        ["open", number] => is_number(number),
-        ["snapshot", term, index, time] => [term, index, time].into_iter().all(is_number),
-        [first, last] => is_number(first) && is_number(last),
-        _ => false,
-    }
 }
 
 fn refused(from: &Path, reason: String) -> Error {

@@ -4,17 +4,21 @@
 //! every page. Both lock the directory so that no node can start on it meanwhile, and fail if a node is running.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use ferrolite_consensus::{Configuration, HardState, Index, Term};
 use ferrolite_pager::verify as pages;
-use ferrolite_wal::backend::ReadOnlyDir;
+use ferrolite_wal::backend::{Backend, MemBackend, ReadOnlyDir};
 use ferrolite_wal::inspect::{self as log, LogReport, SlotReport};
 use ferrolite_wal::slot::SlotKind;
 
 use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
-use crate::storage::identity::{HARD_STATE, IDENTITY, identity_of, is_data_directory};
+use crate::storage::identity::{
+    HARD_STATE, IDENTITY, SavedHardState, identity_of, is_data_directory,
+};
 use crate::storage::membership;
+use crate::storage::proof::offline;
 use crate::storage::store::LOG_DIRECTORY;
 
 /// The result of [`inspect`].
@@ -49,6 +53,8 @@ pub enum Damage {
     Page(pages::Damage),
     /// The membership file cannot be read.
     Members(String),
+    /// A file is missing, or does not belong with the others. The node refuses to start.
+    Inconsistent(String),
 }
 
 impl std::fmt::Display for Damage {
@@ -72,7 +78,7 @@ impl std::fmt::Display for Damage {
                 write!(f, ")")
             }
             Self::Page(damage) => damage.fmt(f),
-            Self::Members(reason) => f.write_str(reason),
+            Self::Members(reason) | Self::Inconsistent(reason) => f.write_str(reason),
         }
     }
 }
@@ -94,20 +100,22 @@ pub struct Verified {
 
 fn open(directory: &DataDirectory) -> Result<ReadOnlyDir, Error> {
     let directory = directory.path();
-    if !is_data_directory(directory) {
+    if !is_data_directory(directory) && !directory.join(HARD_STATE.name).exists() {
         return Err(Error::NoDataDirectory(directory.to_owned()));
     }
     Ok(ReadOnlyDir::open(directory)?)
 }
 
-fn read_log(root: &ReadOnlyDir, directory: &DataDirectory) -> Result<LogReport, Error> {
+fn log_files(root: &ReadOnlyDir, directory: &DataDirectory) -> Result<Arc<dyn Backend>, Error> {
     // The node stopped immediately after its first start.
     if !directory.path.join(LOG_DIRECTORY).exists() {
-        return Ok(log::log(&ferrolite_wal::backend::MemBackend::new())?);
+        return Ok(Arc::new(MemBackend::new()));
     }
-    Ok(log::log(
-        &*directory.files(root.subdirectory(LOG_DIRECTORY)?),
-    )?)
+    Ok(directory.files(root.subdirectory(LOG_DIRECTORY)?))
+}
+
+fn read_log(root: &ReadOnlyDir, directory: &DataDirectory) -> Result<LogReport, Error> {
+    Ok(log::log(&*log_files(root, directory)?)?)
 }
 
 /// Reports the contents of a data directory.
@@ -135,6 +143,18 @@ pub fn verify(directory: &Path, found: impl FnMut(Damage)) -> Result<Verified, E
 }
 
 impl DataDirectory {
+    /// Returns the reasons for which a node would refuse to start on the directory.
+    #[cfg(feature = "encryption")]
+    pub(crate) fn faults(&self) -> Result<Vec<String>, Error> {
+        let root = open(self)?;
+        offline::faults(
+            self,
+            &*self.files(root.clone()),
+            &*log_files(&root, self)?,
+            &read_log(&root, self)?,
+        )
+    }
+
     /// Like [`inspect`].
     ///
     /// # Errors
@@ -150,7 +170,8 @@ impl DataDirectory {
         members.retain(|(index, _)| *index <= log.base.0);
         Ok(Inspection {
             node: value(IDENTITY)?.and_then(|payload| identity_of(&payload)),
-            hard_state: value(HARD_STATE)?.and_then(|payload| HardState::decode(&payload).ok()),
+            hard_state: value(HARD_STATE)?
+                .and_then(|payload| Some(SavedHardState::decode(&payload)?.state)),
             members: members.pop(),
             log,
             files: pages::inspect_in(&self.page_files())?,
@@ -164,9 +185,9 @@ impl DataDirectory {
     pub fn verify(&self, mut found: impl FnMut(Damage)) -> Result<Verified, Error> {
         let root = open(self)?;
         let files = self.files(root.clone());
-        let mut damaged = 0;
+        let damaged = std::cell::Cell::new(0);
         let mut found = |damage| {
-            damaged += 1;
+            damaged.update(|count| count + 1);
             found(damage);
         };
         for kind in [IDENTITY, HARD_STATE] {
@@ -178,6 +199,7 @@ impl DataDirectory {
             found(Damage::Members(error.to_string()));
         }
         let report = read_log(&root, self)?;
+        let faults = offline::faults(self, &*files, &*log_files(&root, self)?, &report);
         for damage in report.damage {
             found(Damage::Record {
                 file: format!("{LOG_DIRECTORY}/{}", damage.file),
@@ -190,11 +212,16 @@ impl DataDirectory {
         let files = pages::verify_in(&self.page_files(), &mut |damage| {
             found(Damage::Page(damage))
         })?;
+        // A file that cannot be decoded has been reported above.
+        let faults = faults.unwrap_or_else(|error| {
+            Vec::from_iter((damaged.get() == 0).then(|| error.to_string()))
+        });
+        faults.into_iter().map(Damage::Inconsistent).for_each(found);
         Ok(Verified {
             records: report.segments.iter().map(|segment| segment.records).sum(),
             torn_bytes: report.torn_bytes,
             files,
-            damaged,
+            damaged: damaged.get(),
         })
     }
 

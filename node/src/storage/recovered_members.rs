@@ -23,15 +23,17 @@
 //! - *Several nodes are given the same members*, each with its own directory. The founder's data is used. If another
 //!   node had more, that is not lost: data that was its own, and not a copy, stays where it was set aside.
 
-use std::path::Path;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 
-use ferrolite_consensus::{Configuration, HardState, NodeId, Role};
-use ferrolite_wal::backend::DirBackend;
-use ferrolite_wal::slot::SlotFile;
+use ferrolite_consensus::{Configuration, NodeId, Role};
+use ferrolite_wal::backend::{DirBackend, paths};
 
 use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
-use crate::storage::identity::{HARD_STATE, IDENTITY, is_data_directory, owner};
+use crate::storage::identity::{IDENTITY, SavedHardState, is_data_directory, owner};
+use crate::storage::proof::manifest;
+use crate::storage::proof::superblock::SUPERBLOCK;
 use crate::storage::{membership, recovery};
 use crate::sys::fs::sync_directory;
 
@@ -42,11 +44,14 @@ const PROMISED: &str = "promised";
 const ASIDE: &str = "superseded";
 /// The files that a node must keep, ending with the one that marks a data directory. All others are recreated at each
 /// start.
-pub(super) const DATA: [&str; 6] = [
+pub(super) const DATA: [&str; 9] = [
     "log",
     "databases",
     "checkpoint",
     "membership",
+    manifest::FILES[0],
+    manifest::FILES[1],
+    SUPERBLOCK.name,
     "hard-state",
     IDENTITY.name,
 ];
@@ -167,30 +172,60 @@ fn awaited(directory: &DataDirectory, id: u64) -> Result<Option<Role>, Error> {
 }
 
 fn is_member(directory: &DataDirectory) -> Result<bool, Error> {
-    let saved = SlotFile::open(&*directory.lock()?, HARD_STATE)?;
-    let state = saved.and_then(|(_, payload)| HardState::decode(&payload).ok());
-    Ok(state.is_some_and(|state| state.cluster != 0))
+    Ok(SavedHardState::read(&*directory.lock()?)?.is_some_and(|it| it.state.cluster != 0))
 }
 
-/// Moves a file or folder, if it exists, into another directory on the same file system. Durable on return.
+/// Moves a file or folder, if it exists, into another directory. Durable on return, and repeatable.
 pub(super) fn move_into(from: &Path, to: &Path, name: &str) -> Result<(), Error> {
     let (old, new) = (from.join(name), to.join(name));
     if !old.exists() {
         return Ok(());
     }
-    if new.is_dir() {
+    // A link is moved itself: in a copy of a directory, its target may be the original's.
+    let stays = !old.is_symlink() && (is_elsewhere(&old) || is_elsewhere(&new));
+    if new.is_dir() && !stays {
         remove(&new)?;
     }
-    let moved = std::fs::rename(&old, &new)
+    let moved = if stays {
+        move_contents(&old, &new)
+    } else {
+        std::fs::rename(&old, &new)
+    };
+    let moved = moved
         .and_then(|()| sync_directory(to))
         .and_then(|()| sync_directory(from));
     moved.map_err(|error| Error::io(format!("moving {}", old.display()), error))
 }
 
+/// Whether a folder is a link or another file system, so that a rename cannot put files there.
+pub(super) fn is_elsewhere(folder: &Path) -> bool {
+    let device = |path| paths::space(path).ok().map(|it| it.device);
+    folder.is_dir() && (folder.is_symlink() || device(folder) != device(paths::parent(folder)))
+}
+
+/// The entries of a folder, without folders such as `lost+found`.
+pub(super) fn files_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let paths = folder.read_dir()?.map(|it| Ok(it?.path()));
+    paths
+        .filter(|it| !it.as_ref().is_ok_and(|it: &PathBuf| it.is_dir()))
+        .collect()
+}
+
+fn move_contents(from: &Path, to: &Path) -> io::Result<()> {
+    if !to.is_dir() {
+        paths::create_directory(to)?;
+        sync_directory(paths::parent(to))?;
+    }
+    for file in files_in(from)? {
+        paths::replace(&file, &to.join(file.file_name().unwrap_or_default()))?;
+    }
+    sync_directory(to).and_then(|()| sync_directory(from))
+}
+
 /// Removes a folder if it exists.
 pub(super) fn remove(folder: &Path) -> Result<(), Error> {
     match std::fs::remove_dir_all(folder) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(Error::io(format!("removing {}", folder.display()), error))
         }
         _ => Ok(()),

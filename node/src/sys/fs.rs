@@ -20,16 +20,6 @@ pub(crate) fn private_directory() -> DirBuilder {
 }
 
 /// Returns the total and the available bytes of the file system that contains `path`.
-#[cfg(unix)]
 pub(crate) fn space(path: &Path) -> io::Result<(u64, u64)> {
-    let found = rustix::fs::statvfs(path)?;
-    let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
-    Ok((bytes(found.f_blocks), bytes(found.f_bavail)))
-}
-
-/// Returns the total and the available bytes of the volume that contains `path`.
-#[cfg(windows)]
-pub(crate) fn space(path: &Path) -> io::Result<(u64, u64)> {
-    let found = fs4::statvfs(path)?;
-    Ok((found.total_space(), found.available_space()))
+    ferrolite_wal::backend::paths::space(path).map(|it| (it.total, it.free))
 }

@@ -155,3 +155,21 @@ async fn peers_do_not_form_an_empty_cluster_beside_dqlites_files() {
     start(&builder.bootstrap()).await.stop().await;
     assert!(start(&peer).await.is_member());
 }
+
+/// Linked subdirectories receive the data, unless they hold other files.
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_migration_follows_links() {
+    let root = tempfile::tempdir().unwrap();
+    let (directory, log) = (server(root.path(), 1).await, root.path().join("made/log"));
+    std::os::unix::fs::symlink(&log, directory.join("log")).unwrap();
+    let builder = Node::builder(1, "127.0.0.1:0", &directory);
+    builder.clone().start().await.unwrap_err();
+    for name in files(&log).keys() {
+        std::fs::remove_file(log.join(name)).unwrap();
+    }
+    let node = builder.start().await.unwrap();
+    assert_eq!(rows(&client(node.address()).await).await, [3, 6]);
+    node.stop().await;
+    assert!(directory.join("log").is_symlink() && !files(&log).is_empty());
+}

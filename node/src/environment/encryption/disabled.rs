@@ -1,5 +1,7 @@
 //! Replaces encryption at rest in builds without the `encryption` feature. It only refuses an encrypted directory.
 
+mod keyring_file;
+
 use std::path::Path;
 
 use ferrolite_wal::backend::Layer;
@@ -7,7 +9,7 @@ use ferrolite_wal::backend::Layer;
 use crate::error::Error;
 
 pub(crate) fn require_plain(directory: &Path) -> Result<(), Error> {
-    match directory.join("keys").exists() {
+    match keyring_file::exists_in(directory) {
         true => Err(Error::Options(format!(
             "{} is encrypted, but this program was built without the `encryption` feature of ferrolite-node",
             directory.display()

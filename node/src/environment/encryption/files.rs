@@ -1,19 +1,20 @@
 //! The files of a data directory that a conversion covers. The directory may also hold an operator's files, or a dqlite server's.
 
-use std::fs::File;
-use std::io::Read;
-use std::path::Path;
+use std::collections::HashSet;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ferrolite_encryption::{StoredFile, is_encrypted};
+use ferrolite_encryption::{Keyring, StoredFile, is_encrypted};
 use ferrolite_pager::validate;
-use ferrolite_wal::backend::{Backend, DirBackend, Layout};
+use ferrolite_wal::backend::{Backend, Layout, is_removed, paths};
 
+use super::keyring_file::{self, start_of};
 use crate::error::Error;
 
 /// Converted first and restored last, so that a release without encryption refuses a directory with any encrypted file.
 pub(super) const IDENTITY: &str = "identity";
-const FILES: [&str; 11] = [
+const FILES: &[&str] = &[
     IDENTITY,
     "hard-state",
     "checkpoint",
@@ -25,6 +26,9 @@ const FILES: [&str; 11] = [
     "terms",
     "upgraded",
     "fenced",
+    "superblock",
+    "manifest",
+    "manifest-copy",
 ];
 const DIRECTORIES: [&str; 8] = [
     "log",
@@ -41,39 +45,101 @@ const NESTED: [&str; 2] = ["superseded", "takeover"];
 /// It divides every page size, so a torn write of one page cannot affect another.
 const MIN_PAGE_BYTES: u32 = 512;
 
-pub(super) fn list(root: &DirBackend) -> Result<Vec<StoredFile>, Error> {
-    let stored = |directory: &DirBackend, name: String| StoredFile {
-        layout: layout(directory.path(), &name),
-        directory: Arc::new(directory.clone()),
-        name,
-    };
-    let exists = |name: &&str| root.path().join(name).exists();
-    let own = FILES.into_iter().filter(exists);
-    let mut files: Vec<_> = own.map(|name| stored(root, name.to_owned())).collect();
-    for name in DIRECTORIES.into_iter().filter(exists) {
-        let directory = root.subdirectory(name)?;
-        let names = directory.list();
-        let names = names.map_err(|error| Error::io(format!("listing {name}"), error))?;
-        files.extend(names.into_iter().map(|name| stored(&directory, name)));
+fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = directory
+        .read_dir()?
+        .filter(|it| !it.as_ref().is_ok_and(is_removed));
+    let mut paths = entries
+        .map(|it| Ok(it?.path()))
+        .collect::<io::Result<Vec<_>>>()?;
+    paths.retain(|it| {
+        it.file_name()
+            .is_some_and(|name| name.to_str().is_some() && name != "LOCK")
+    });
+    paths.sort();
+    Ok(paths)
+}
+
+/// Returns the node's files, including links whose targets are missing.
+pub(super) fn of_node(root: &Path) -> Result<Vec<PathBuf>, Error> {
+    let present = |name: &&str| Some(root.join(name)).filter(|it| it.symlink_metadata().is_ok());
+    let mut files: Vec<_> = FILES.iter().filter_map(present).collect();
+    for path in DIRECTORIES.iter().filter_map(present) {
+        match path.exists() {
+            true => files.extend(
+                entries(&path)
+                    .map_err(|error| Error::io(format!("listing {}", path.display()), error))?,
+            ),
+            false => files.push(path),
+        }
     }
-    for name in NESTED.into_iter().filter(exists) {
-        files.extend(list(&root.subdirectory(name)?)?);
+    for path in NESTED.iter().filter_map(present) {
+        files.extend(of_node(&path)?);
     }
+    files.retain(|it| it.is_file() || !it.exists());
     Ok(files)
 }
 
-fn layout(directory: &Path, name: &str) -> Layout {
+/// Adds all other files below `root` that need the keyring, such as unfinished replacements and an operator's copies.
+pub(super) fn add_dependents(root: &Path, keyring: &Keyring, files: &mut Vec<PathBuf>) {
+    let known: HashSet<_> = files.iter().cloned().collect();
+    let mut pending = entries(root).unwrap_or_default();
+    while let Some(path) = pending.pop() {
+        if known.contains(&path) || path.is_symlink() {
+            continue;
+        }
+        // A copy of the whole directory has its own keyring.
+        if path.is_dir() && !keyring_file::exists_in(&path) {
+            pending.extend(entries(&path).unwrap_or_default());
+        } else if start_of(&path, 512).is_ok_and(|it| keyring.is_needed_by(&it)) {
+            files.push(path);
+        }
+    }
+}
+
+/// Describes `files`, which are below `root`, for a keyring.
+pub(super) fn stored<B: Backend + Clone + 'static>(
+    (root, backend): (&Path, &B),
+    subdirectory: fn(&B, &str) -> Result<B, ferrolite_wal::Error>,
+    files: &[PathBuf],
+) -> Result<Vec<StoredFile>, Error> {
+    let mut stored = Vec::new();
+    for siblings in files.chunk_by(|a, b| a.parent() == b.parent()) {
+        let parent = siblings
+            .first()
+            .and_then(|it| paths::parent(it).strip_prefix(root).ok());
+        let descend =
+            |directory, name: &std::ffi::OsStr| subdirectory(&directory, &name.to_string_lossy());
+        let directory: Arc<dyn Backend> = Arc::new(
+            parent
+                .into_iter()
+                .flatten()
+                .try_fold(backend.clone(), descend)?,
+        );
+        stored.extend(siblings.iter().map(|path| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            StoredFile {
+                directory: Arc::clone(&directory),
+                layout: layout(path, &name),
+                name: name.into_owned(),
+            }
+        }));
+    }
+    Ok(stored)
+}
+
+fn layout(path: &Path, name: &str) -> Layout {
     if ferrolite_pager::database_name(name).is_none() {
         return Layout::Records;
     }
-    let header = validate::header(&directory.join(name));
-    Layout::Pages(header.map_or(MIN_PAGE_BYTES, |it| it.page_size))
+    Layout::Pages(validate::header(path).map_or(MIN_PAGE_BYTES, |it| it.page_size))
 }
 
-/// Takes no lock. Whoever opens the directory next reports any error.
-pub(super) fn has_encrypted_identity(directory: &Path) -> bool {
-    let mut start = Vec::new();
-    let read = File::open(directory.join(IDENTITY))
-        .and_then(|file| file.take(512).read_to_end(&mut start));
-    read.is_ok() && is_encrypted(&start)
+/// Judges by `identity`, or without it by the other files. Takes no lock. Whoever opens the directory next reports any error.
+pub(super) fn are_encrypted(directory: &Path) -> bool {
+    let start = |path: &Path| start_of(path, 512).unwrap_or_default();
+    match &start(&directory.join(IDENTITY))[..] {
+        [] => of_node(directory).is_ok_and(|files| files.iter().any(|it| is_encrypted(&start(it)))),
+        identity => is_encrypted(identity),
+    }
 }

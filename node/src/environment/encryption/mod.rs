@@ -1,27 +1,16 @@
-//! Encryption at rest.
-//!
-//! A node that is [given a key](crate::NodeBuilder::encryption_key) encrypts its data directory when it starts. The functions here
-//! convert the directory of a stopped node. They need free space for a copy of its largest file, and can be repeated after a crash.
-//!
-//! ```no_run
-//! use ferrolite_node::{Node, encryption::KeySource};
-//!
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! let builder = Node::builder(1, "127.0.0.1:9001", "/var/lib/app").bootstrap();
-//! let node = builder.encryption_key(KeySource::file("/run/credentials/app/key")).start().await?;
-//! # Ok(())
-//! # }
-//! ```
+//! Unlocks and converts a data directory, and holds the keys of a running node.
 
 mod files;
+mod keyring_file;
 
 use std::path::{Path, PathBuf};
 
 pub use ferrolite_encryption::{Cipher, Error as EncryptionError, KeySource};
 use ferrolite_encryption::{KEYRING_FILE, Keyring, Keys, StoredFile};
-use ferrolite_wal::backend::{Backend, DirBackend, Layer, ReadOnlyDir};
+use ferrolite_wal::backend::{Backend, DirBackend, Layer, ReadOnlyDir, paths};
 use parking_lot::Mutex;
 
+use super::data_directory::{DataDirectory, is_dqlite_file};
 use crate::error::Error;
 
 fn failed(directory: &Path) -> impl Fn(EncryptionError) -> Error {
@@ -33,10 +22,10 @@ fn failed(directory: &Path) -> impl Fn(EncryptionError) -> Error {
 
 /// Fails if the directory is encrypted.
 pub(crate) fn require_plain(directory: &Path) -> Result<(), Error> {
-    if directory.join(KEYRING_FILE).exists() {
+    if keyring_file::exists_in(directory) {
         return Err(Error::NoEncryptionKey(directory.to_owned()));
     }
-    match files::has_encrypted_identity(directory) {
+    match files::are_encrypted(directory) {
         true => Err(failed(directory)(EncryptionError::NoKeyring)),
         false => Ok(()),
     }
@@ -44,10 +33,23 @@ pub(crate) fn require_plain(directory: &Path) -> Result<(), Error> {
 
 /// Returns the keyring of a directory, if it is encrypted. Writes nothing, not even the lock file.
 fn keyring(directory: &Path, keys: &Keys) -> Result<Option<Keyring>, Error> {
-    if !directory.join(KEYRING_FILE).exists() {
+    if !keyring_file::exists_in(directory) {
         return require_plain(directory).map(|()| None);
     }
-    Keyring::unlock(&ReadOnlyDir::open(directory)?, keys).map_err(failed(directory))
+    let root = ReadOnlyDir::open(directory)?;
+    let files = files::stored(
+        (directory, &root),
+        ReadOnlyDir::subdirectory,
+        &files::of_node(directory)?,
+    )?;
+    let checked = match Keyring::unlock(&root, keys) {
+        Ok(Some(keyring)) => keyring.check(&files).map(|()| Some(keyring)),
+        Err(EncryptionError::Keyring(error)) if error.is_damaged() => {
+            Err(EncryptionError::NoKeyring)
+        }
+        other => other,
+    };
+    checked.map_err(failed(directory))
 }
 
 /// Returns the layer of a directory as it is, encrypted or not.
@@ -57,64 +59,136 @@ pub(crate) fn unlock(directory: &Path, key: &KeySource) -> Result<Layer, Error> 
     layer.map_err(failed(directory))
 }
 
+/// Decides whether an encrypted directory may give up its data key.
+type Check = fn(&DataDirectory) -> Result<(), Error>;
+
 /// A locked directory whose key has been verified.
 struct Conversion {
     root: DirBackend,
     keys: Keys,
     keyring: Option<Keyring>,
-    files: Vec<StoredFile>,
+    key_file: Option<PathBuf>,
 }
 
 impl Conversion {
-    fn begin(directory: &Path, key: &KeySource) -> Result<Self, Error> {
+    fn begin(directory: &Path, key: &KeySource, check: Check) -> Result<Self, Error> {
         let keys = key.load().map_err(failed(directory))?;
-        keyring(directory, &keys)?;
+        if let Some(Ok(layer)) = keyring(directory, &keys)?.map(|it| it.layer(0)) {
+            let path = directory.to_owned();
+            check(&DataDirectory { path, layer })?;
+        }
         let root = DirBackend::open(directory)?;
+        let keyring = match keyring_file::exists_in(directory) {
+            true => Keyring::unlock(&root, &keys).map_err(failed(directory))?,
+            false => None,
+        };
+        let key_file = key.path().and_then(|it| it.canonicalize().ok());
         Ok(Self {
-            keyring: Keyring::unlock(&root, &keys).map_err(failed(directory))?,
-            files: files::list(&root)?,
             root,
             keys,
+            keyring,
+            key_file,
         })
     }
 
-    fn of_node(directory: &Path, key: &KeySource) -> Result<Self, Error> {
+    fn of_node(directory: &Path, key: &KeySource, check: Check) -> Result<Self, Error> {
         match directory.join(files::IDENTITY).exists() {
-            true => Self::begin(directory, key),
+            true => Self::begin(directory, key, check),
             false => Err(Error::NoDataDirectory(directory.to_owned())),
         }
     }
 
-    fn encrypt(&self, cipher: Cipher) -> Result<Keyring, Error> {
-        let encrypted = Keyring::encrypt(&self.root, &self.keys, cipher, &self.files);
-        encrypted.map_err(failed(self.root.path()))
+    /// The keyring, if the directory is encrypted and no conversion is unfinished.
+    fn settled(&self) -> Option<&Keyring> {
+        self.keyring.as_ref().filter(|it| it.layer(0).is_ok())
+    }
+
+    /// Returns the files to convert. Fails if one is out of reach, because it would be left without its key.
+    fn files(&self) -> Result<Vec<StoredFile>, Error> {
+        let directory = self.root.path();
+        let mut files = files::of_node(directory)?;
+        if let Some(link) = files.iter().find(|it| !it.exists()) {
+            let reason = "the link's target is missing; mount or restore it, or remove the link";
+            return Err(Error::io(
+                format!("converting {}", link.display()),
+                std::io::Error::other(reason),
+            ));
+        }
+        // The key must not encrypt its own file.
+        files.retain(|it| self.key_file.is_none() || it.canonicalize().ok() != self.key_file);
+        if let Some(keyring) = &self.keyring {
+            files::add_dependents(directory, keyring, &mut files);
+        }
+        files::stored((directory, &self.root), DirBackend::subdirectory, &files)
+    }
+
+    fn encrypt(&self, cipher: Cipher, files: &[StoredFile]) -> Result<Keyring, Error> {
+        let directory = self.root.path();
+        let (file, is_new) = (directory.join(KEYRING_FILE), self.keyring.is_none());
+        if is_new && file.symlink_metadata().is_ok() {
+            return Err(failed(directory)(EncryptionError::StrayKeyring));
+        }
+        let encrypted = Keyring::encrypt(&self.root, &self.keys, cipher, files);
+        if is_new {
+            // A user who may read the data needs the keyring too.
+            drop(paths::copy_permissions(
+                &directory.join(files::IDENTITY),
+                &file,
+            ));
+        }
+        encrypted.map_err(failed(directory))
     }
 }
 
-/// Encrypts a data directory with a new data key for `cipher`, whether or not it is already encrypted.
-///
-/// # Errors
-/// Returns an error if the key is wrong, if `directory` is no data directory or is in use, or if a file cannot be read or written.
-pub fn encrypt(directory: &Path, key: &KeySource, cipher: Cipher) -> Result<(), Error> {
-    let conversion = Conversion::of_node(directory, key)?;
-    let keyring = conversion.encrypt(cipher)?;
+/// Describes what exposes the data of a directory even though it is encrypted with `key`.
+#[must_use]
+pub fn warnings(directory: &Path, key: &KeySource) -> Vec<&'static str> {
+    let mut warnings = Vec::new();
+    let mut entries = directory.read_dir().into_iter().flatten().flatten();
+    if entries.any(|it| it.file_name().to_str().is_some_and(is_dqlite_file)) {
+        warnings.push("dqlite's files in the data directory are not encrypted; delete them once the migration is verified");
+    }
+    if let (Some(Ok(key)), Ok(directory)) =
+        (key.path().map(Path::canonicalize), directory.canonicalize())
+        && key.starts_with(directory)
+    {
+        warnings.push("the key file is inside the data directory; move it to another disk");
+    }
+    warnings
+}
+
+fn log_warnings(directory: &Path, key: &KeySource, keys: &Keys) -> Vec<&'static str> {
+    let mut warnings = warnings(directory, key);
+    warnings.extend(
+        keys.is_weak()
+            .then_some("the encryption key is not random; rotate it"),
+    );
+    warnings.iter().for_each(|it| log::warn!("{it}"));
+    warnings
+}
+
+pub(crate) fn encrypt(
+    directory: &Path,
+    key: &KeySource,
+    cipher: Cipher,
+    check: Check,
+) -> Result<(), Error> {
+    let conversion = Conversion::of_node(directory, key, check)?;
+    let files = conversion.files()?;
+    let keyring = conversion.encrypt(cipher, &files)?;
     if conversion.keyring.is_some() {
-        let replaced = keyring.replace_data_key(&conversion.root, cipher, &conversion.files);
+        let replaced = keyring.replace_data_key(&conversion.root, cipher, &files);
         replaced.map_err(failed(directory))?;
     }
     Ok(())
 }
 
-/// Decrypts a data directory. Returns false if it was not encrypted.
-///
-/// # Errors
-/// As for [`encrypt`].
-pub fn decrypt(directory: &Path, key: &KeySource) -> Result<bool, Error> {
-    let conversion = Conversion::of_node(directory, key)?;
-    let Some(keyring) = conversion.keyring else {
+pub(crate) fn decrypt(directory: &Path, key: &KeySource, check: Check) -> Result<bool, Error> {
+    let conversion = Conversion::of_node(directory, key, check)?;
+    let Some(keyring) = conversion.keyring.clone() else {
         return Ok(false);
     };
-    let decrypted = keyring.decrypt(&conversion.root, &conversion.files);
+    let decrypted = keyring.decrypt(&conversion.root, &conversion.files()?);
     decrypted.map(|()| true).map_err(failed(directory))
 }
 
@@ -135,15 +209,33 @@ impl Settings {
         let Some(key) = &self.key else {
             return require_plain(directory).map(|()| (Layer::default(), None));
         };
-        let conversion = Conversion::begin(directory, key)?;
-        let is_complete = conversion
+        let conversion = Conversion::begin(directory, key, |_| Ok(()))?;
+        let keyring = match conversion.settled().cloned() {
+            Some(mut keyring) => {
+                match keyring.rotate(&conversion.root, &conversion.keys) {
+                    Err(error) if error.is_full() => {
+                        log::warn!(error:%; "cannot switch to the new encryption key; keep the previous one")
+                    }
+                    rotated => drop(rotated.map_err(failed(directory))?),
+                }
+                keyring
+            }
+            None => {
+                let files = conversion.files()?;
+                if !files.is_empty() {
+                    log::info!(files = files.len(); "encrypting the data directory");
+                }
+                conversion.encrypt(self.cipher.unwrap_or_else(Cipher::fastest), &files)?
+            }
+        };
+        if conversion
             .keyring
-            .as_ref()
-            .is_some_and(|it| it.layer(0).is_ok());
-        if !is_complete && !conversion.files.is_empty() {
-            log::info!(files = conversion.files.len(); "encrypting the data directory");
+            .is_some_and(|it| it.data_key_id() != keyring.data_key_id())
+        {
+            log::warn!(
+                "an interrupted replacement of the data key could not be completed, and was undone; repeat `ferrolite encrypt`"
+            );
         }
-        let keyring = conversion.encrypt(self.cipher.unwrap_or_else(Cipher::fastest))?;
         let cipher = keyring.cipher();
         log::info!(cipher = cipher.name(), key_version = keyring.key_version(); "the data directory is encrypted");
         if self.cipher.is_some_and(|chosen| chosen != cipher) {
@@ -156,6 +248,7 @@ impl Settings {
             directory: directory.to_owned(),
             key: key.clone(),
             keyring: Mutex::new(keyring),
+            warnings: Mutex::new(log_warnings(directory, key, &conversion.keys)),
             reloading: Mutex::default(),
         };
         Ok((layer, Some(encryption)))
@@ -168,6 +261,8 @@ pub(crate) struct Encryption {
     directory: PathBuf,
     key: KeySource,
     keyring: Mutex<Keyring>,
+    /// As of the start or the last reload.
+    warnings: Mutex<Vec<&'static str>>,
     /// Held during a reload, which must not delay the status.
     reloading: Mutex<()>,
 }
@@ -177,12 +272,14 @@ impl Encryption {
     pub(crate) fn reload(&self, root: &dyn Backend) -> Result<bool, Error> {
         let _reloading = self.reloading.lock();
         let mut keyring = self.keyring.lock().clone();
-        let rotated = self.key.load().and_then(|keys| keyring.rotate(root, &keys));
+        let keys = self.key.load().map_err(failed(&self.directory))?;
+        let rotated = keyring.rotate(root, &keys);
         let has_changed = rotated.map_err(failed(&self.directory))?;
         if has_changed {
             log::info!(key_version = keyring.key_version(); "switched to the new encryption key; the previous one is no longer needed");
         }
         *self.keyring.lock() = keyring;
+        *self.warnings.lock() = log_warnings(&self.directory, &self.key, &keys);
         Ok(has_changed)
     }
 
@@ -193,6 +290,7 @@ impl Encryption {
             "data_key_id": keyring.data_key_id(),
             "key_version": keyring.key_version(),
             "unencrypted_backup": has_plain_backup,
+            "warnings": *self.warnings.lock(),
         })
     }
 }

@@ -293,3 +293,36 @@ fn damage_is_not_skipped() {
         );
     }
 }
+
+#[cfg(feature = "encryption")]
+#[test]
+fn a_torn_sector_loses_no_synced_changes() {
+    use ferrolite_encryption::{Cipher, layer_with_key};
+    use ferrolite_wal::backend::{FaultBackend, Layer, Layout};
+
+    for layer in [
+        Layer::default(),
+        layer_with_key(Cipher::fastest(), &[1; 32]),
+    ] {
+        let disk = FaultBackend::new();
+        let new = || {
+            SegmentSet::new(
+                layer.directory(Arc::new(disk.clone()), Layout::Records),
+                LIMITS,
+                clock,
+            )
+        };
+        let (journal, mut records) = (new(), Vec::new());
+        journal.clear(10).unwrap();
+        journal.switch("app", Some(10));
+        for index in 11..=12 {
+            journal.sync().unwrap();
+            some(&mut records, index, 1..=1, Kind::Changes);
+            journal.append(&mut records, index, false, false).unwrap();
+        }
+        disk.crash_tearing(|_| true, |len| len / 2..len);
+        let again = new();
+        again.open().unwrap();
+        assert_eq!(after(&again, "10").unwrap(), ["11"]);
+    }
+}

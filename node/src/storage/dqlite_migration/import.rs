@@ -18,7 +18,7 @@ use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::options::Options;
 use crate::storage;
-use crate::storage::recovered_members::remove;
+use crate::storage::recovered_members::{DATA, files_in, is_elsewhere, remove};
 use crate::storage::store::Store;
 
 /// The staging directory while it is being written.
@@ -88,6 +88,16 @@ fn take_over(
     let place = directory.nested(UNFINISHED);
     // Remove the leftovers of an earlier attempt.
     remove(place.path())?;
+    for folder in DATA.iter().map(|name| directory.path().join(name)) {
+        if is_elsewhere(&folder) && files_in(&folder).is_ok_and(|it| !it.is_empty()) {
+            return Err(refused(
+                old.path(),
+                format!("{} contains files; move them elsewhere", folder.display()),
+            ));
+        }
+    }
+    // As a subdirectory, it gets the owner of the data.
+    root.subdirectory(UNFINISHED)?;
     let made = make(old, &place, founder, options);
     let databases = match made {
         Ok(databases) => databases,
@@ -205,12 +215,14 @@ fn log_database(store: &Store, name: &str, path: &Path, last: Index) -> Result<I
     let pages = u32::try_from(pages).unwrap_or(u32::MAX);
     let mut file = BufReader::with_capacity(1 << 20, file);
     let mut page = vec![0; store.page_size as usize];
+    let mut state = ferrolite_pager::state::StateHasher::default();
     for number in 1..=pages {
         file.read_exact(&mut page).map_err(unable)?;
+        state.push(&page);
         if let (_, Some(part)) = writer.push(number, &page)? {
             append(part)?;
         }
     }
-    append(writer.finish(pages))?;
+    append(writer.with_transition(state.replacement()).finish(pages))?;
     Ok(index)
 }

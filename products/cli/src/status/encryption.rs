@@ -19,6 +19,12 @@ pub(super) fn lines<'a>(states: impl Iterator<Item = &'a Json> + Clone) -> Vec<S
             Some(true) => "; warning: its backup is not encrypted",
             _ => "",
         };
+        let others = encryption["warnings"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Json::as_str);
+        let warning = others.fold(warning.to_owned(), |all, it| all + "; warning: " + it);
         let version = &encryption["key_version"];
         format!(
             "node {id} is encrypted at rest: {cipher}, data key {data_key}, key version {version}{warning}"

@@ -18,6 +18,7 @@ use ferrolite_client::{Client, TransactionMode};
 
 use self::destination::{Destination, is_standard_output};
 use self::format::Format;
+pub use self::partial_file::refuse_leftovers;
 use super::rate;
 use crate::cluster;
 use crate::error::{Error, Result};

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use anstream::println;
 use clap::Args;
 use ferrolite_tls::{Authority, Details, Issued, Purpose, shared};
+use ferrolite_wal::backend::{paths, sync_directory};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const AUTHORITY_DAYS: u32 = 3650;
@@ -108,8 +109,10 @@ fn authority(directory: &Path) -> Result<(Authority, String)> {
     if !certificate.exists() && !key.exists() {
         let (authority, issued) = Authority::new(DAY * AUTHORITY_DAYS)?;
         fs::create_dir_all(directory)?;
-        write(&key, &issued.key, 0o600, false)?;
-        write(&certificate, &issued.certificate, 0o644, false)?;
+        write(&[
+            (&key, &issued.key, 0o600, false),
+            (&certificate, &issued.certificate, 0o644, false),
+        ])?;
         println!(
             "{}: new certificate authority, valid for {AUTHORITY_DAYS} days",
             certificate.display()
@@ -144,28 +147,48 @@ fn write_holder_files(
     // Issue first, so that an invalid name is rejected before it is used as a directory name.
     let (issued, trusted) = issue()?;
     fs::create_dir_all(&directory)?;
-    write(&key, &issued.key, 0o600, args.renew)?;
-    write(&certificate, &issued.certificate, 0o644, args.renew)?;
-    write(&directory.join(AUTHORITY), &trusted, 0o644, true)?;
+    write(&[
+        (&directory.join(AUTHORITY), &trusted, 0o644, true),
+        (&key, &issued.key, 0o600, args.renew),
+        (&certificate, &issued.certificate, 0o644, args.renew),
+    ])?;
     println!("{}: valid for {} days", directory.display(), args.days);
     Ok(())
 }
 
-/// Writes a file atomically, so that a node that reloads it never reads a partial file.
-fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
-    let attempt = || -> io::Result<()> {
-        let mut file = crate::sys::temporary_file_builder(mode)
-            .tempfile_in(path.parent().unwrap_or(Path::new(".")))?;
-        file.write_all(text.as_bytes())?;
-        file.as_file().sync_all()?;
-        if replace {
-            file.persist(path)?;
-        } else {
-            file.persist_noclobber(path)?;
-        }
-        Ok(())
-    };
-    attempt().map_err(|error| format!("cannot write {}: {error}", path.display()).into())
+/// Writes files, each with its path, text, mode if it is new, and whether it may exist. None is renamed into place until all are
+/// complete, so that a full disk cannot separate a key from its certificate, and a node never reloads a partial file.
+fn write(files: &[(&Path, &str, u32, bool)]) -> Result<()> {
+    let failed = |path: &Path, error| format!("cannot write {}: {error}", path.display());
+    let mut staged = Vec::new();
+    for &(path, text, mode, replace) in files {
+        let stage = || {
+            if !replace && path.exists() {
+                return Err(io::Error::other("it exists; pass --renew to replace it"));
+            }
+            let target = paths::resolve(path)?;
+            if target.exists() && !target.is_file() {
+                return Err(io::Error::other("it is not a regular file"));
+            }
+            let mut file =
+                crate::sys::temporary_file_builder(mode).tempfile_in(paths::parent(&target))?;
+            file.write_all(text.as_bytes())?;
+            file.as_file().sync_all().map(|()| (file, target))
+        };
+        staged.push(stage().map_err(|error| failed(path, error))?);
+    }
+    for ((file, target), &(path, .., replace)) in staged.into_iter().zip(files) {
+        let persist = || {
+            paths::copy_permissions(&target, file.path())?;
+            match replace {
+                true => file.persist(&target)?,
+                false => file.persist_noclobber(&target)?,
+            };
+            sync_directory(paths::parent(&target))
+        };
+        persist().map_err(|error| failed(path, error))?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

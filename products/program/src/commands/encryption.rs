@@ -77,7 +77,7 @@ fn cipher() -> impl TypedValueParser<Value = Cipher> {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  ferrolite encrypt /var/lib/ferrolite --encryption-key-file /run/keys/ferrolite
+  ferrolite encrypt /var/lib/ferrolite --encryption-key-file /mnt/keys/ferrolite
 
 The node must be stopped. Every file is rewritten with a new data key, also if the directory is already encrypted. This needs \
 free space for a copy of the largest file. After an interruption, repeat the command or start the node with its key.")]
@@ -94,7 +94,7 @@ pub(crate) struct EncryptArgs {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  ferrolite decrypt /var/lib/ferrolite --encryption-key-file /run/keys/ferrolite
+  ferrolite decrypt /var/lib/ferrolite --encryption-key-file /mnt/keys/ferrolite
 
 The node must be stopped. Start it without a key afterwards; with one, it encrypts the directory again. After an interruption, \
 repeat the command.")]
@@ -111,10 +111,13 @@ pub(crate) fn encrypt(args: &EncryptArgs) -> ExitCode {
         .cipher
         .encryption_cipher
         .unwrap_or_else(Cipher::fastest);
-    let done = args
-        .key
-        .required()
-        .and_then(|key| encryption::encrypt(&args.directory, &key, cipher));
+    let done = args.key.required().and_then(|key| {
+        encryption::encrypt(&args.directory, &key, cipher)?;
+        for warning in encryption::warnings(&args.directory, &key) {
+            eprintln!("ferrolite encrypt: warning: {warning}");
+        }
+        Ok(())
+    });
     let state = done.map(|()| format!("is encrypted with a new data key for {}", cipher.name()));
     report("encrypt", &args.directory, state)
 }
@@ -129,6 +132,14 @@ pub(crate) fn decrypt(args: &DecryptArgs) -> ExitCode {
         false => "is not encrypted".to_owned(),
     });
     report("decrypt", &args.directory, state)
+}
+
+/// Whether a node cannot start until its operator provides the right key or keyring.
+pub(super) fn is_key_mismatch(error: &Error) -> bool {
+    match error {
+        Error::Encryption { source, .. } => source.is_mismatch(),
+        error => matches!(error, Error::NoEncryptionKey(_)),
+    }
 }
 
 fn report(command: &str, directory: &Path, state: Result<String, Error>) -> ExitCode {

@@ -1,6 +1,8 @@
 //! Encryption at rest: what reaches the disk, and the operator's procedures.
 
 #[cfg(target_os = "linux")]
+mod accidents;
+#[cfg(target_os = "linux")]
 mod markers;
 mod procedures;
 
@@ -13,13 +15,13 @@ use crate::harness::{finished, program, text};
 const KEY_FILE: &str = "--encryption-key-file";
 
 /// A key file. Each key consists of one repeated digit.
-pub(super) struct Key {
+pub struct Key {
     path: String,
     _root: TempDir,
 }
 
 impl Key {
-    pub(super) fn new(digits: &str) -> Self {
+    pub fn new(digits: &str) -> Self {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("key").display().to_string();
         let key = Self { path, _root: root };
@@ -32,7 +34,7 @@ impl Key {
         std::fs::write(&self.path, lines.collect::<String>()).unwrap();
     }
 
-    pub(super) fn option(&self) -> [&str; 2] {
+    pub fn option(&self) -> [&str; 2] {
         [KEY_FILE, &self.path]
     }
 

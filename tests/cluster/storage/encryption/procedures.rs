@@ -8,20 +8,20 @@ use rustix::process::Signal;
 use super::{KEY_FILE, Key, files_below, run, unencrypted};
 use crate::harness::{Cluster, Load, eventually, files, finished, text};
 
-async fn status(cluster: &Cluster) -> String {
+pub(super) async fn status(cluster: &Cluster) -> String {
     run(&["status", "--servers", &cluster.addresses().join(",")])
         .await
         .1
 }
 
-async fn rows(client: &Client) -> (i64, i64) {
+pub(super) async fn rows(client: &Client) -> (i64, i64) {
     client
         .query_one("SELECT count(*), sum(instr(body, 'end')) FROM t", ())
         .await
         .unwrap()
 }
 
-async fn insert(client: &Client) {
+pub(super) async fn insert(client: &Client) {
     let sql = "CREATE TABLE IF NOT EXISTS t(body); INSERT INTO t SELECT hex(randomblob(1500)) || 'end' FROM generate_series(1, 100)";
     client.execute(sql, ()).await.unwrap();
 }
@@ -123,6 +123,9 @@ async fn a_wrong_or_missing_key_is_named_and_changes_nothing() {
     ];
     for (option, reason) in cases {
         let served = finished(cluster.node(1).command().args(option)).await;
+        // A source that has failed may work at the next start.
+        let is_final = option.is_empty() || option == wrong.option();
+        assert_eq!(served.status.code(), Some(if is_final { 2 } else { 1 }));
         let mut outcomes = vec![(served.status.code(), text(&served.stderr))];
         let recover = ["recover", path, "--yes", "--voters", "1=127.0.0.1:1"];
         for command in [
@@ -159,6 +162,7 @@ async fn a_key_is_rotated_while_the_node_runs_or_at_its_start() {
     let expected = rows(&client).await;
     for (digits, logged) in [
         ("x", "keep the previous one"),
+        ("2", "wrong encryption key"),
         ("21", "switched to the new encryption key"),
     ] {
         key.set(digits);

@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use ferrolite_wal::backend::paths;
+
 use crate::error::{Error, Result};
 use crate::sys::sync_directory;
 use crate::transfer::file_type::shell_word;
@@ -34,7 +36,8 @@ impl PartialFile {
         let mut unfinished = std::ffi::OsString::from(".");
         unfinished.push(name);
         unfinished.push(format!(".{}.unfinished", std::process::id()));
-        let path = target.with_file_name(unfinished);
+        let resolved = paths::resolve(target).map_err(Error::file("cannot write", target))?;
+        let path = resolved.with_file_name(unfinished);
         let file = crate::private::file()
             .read(true)
             .write(true)
@@ -58,7 +61,7 @@ impl PartialFile {
             .sync_all()
             .map_err(|source| self.failed("cannot write", source))?;
         if force {
-            fs::rename(&self.path, &self.target)
+            paths::replace(&self.path, &self.target)
                 .map_err(|source| self.failed("cannot rename to", source))?;
             self.is_finished = true;
         } else {
@@ -96,15 +99,22 @@ impl Drop for PartialFile {
 }
 
 /// Fails if an earlier database of that name has left a WAL or journal file.
-pub(super) fn refuse_leftovers(target: &Path) -> Result<()> {
+///
+/// # Errors
+/// The error names that file.
+pub fn refuse_leftovers(target: &Path) -> Result<()> {
+    let target = paths::resolve(target).map_err(Error::file("cannot write", target))?;
     for suffix in ["-wal", "-journal"] {
         let mut beside = target.as_os_str().to_owned();
         beside.push(suffix);
-        if Path::new(&beside).symlink_metadata().is_ok() {
+        if Path::new(&beside)
+            .symlink_metadata()
+            .is_ok_and(|it| it.len() > 0)
+        {
             return Err(Error::Input {
                 message: format!("{} exists", Path::new(&beside).display()),
                 advice: Some(format!(
-                    "SQLite would apply it to the new file and corrupt it: remove it, or export to a name \
+                    "SQLite would apply it to the new file and corrupt it: remove it, or choose a name \
                          other than {}",
                     target.display()
                 )),

@@ -8,12 +8,14 @@ use clap::Args;
 use ferrolite_cli::interrupt::Interrupts;
 use ferrolite_cli::progress::bytes;
 use ferrolite_cli::report::ReportFormat;
+use ferrolite_cli::transfer::export::refuse_leftovers;
 use ferrolite_cli::transfer::import::{self, ImportArgs};
 use ferrolite_cli::{Error, Result, Servers};
 use ferrolite_node::backup::{
     Archive, Backup, ClockStep, Database, Event, Rebuilt, Refusal, Target, Time,
 };
 use ferrolite_pager::{Directory, FileNames};
+use ferrolite_wal::backend::paths;
 use serde_json::json;
 
 use super::coverage::{self, Waiter, Wanted};
@@ -271,7 +273,7 @@ impl<'a> Destination<'a> {
                 &format!("{} already exists", file.display()),
                 "choose another name, or replace it with --replace".to_owned(),
             )),
-            (Some(file), _, Some(_)) => Ok(Self::File(file)),
+            (Some(file), _, Some(_)) => refuse_leftovers(file).map(|()| Self::File(file)),
             (Some(file), _, None) if file.is_file() => Err(wrong(
                 &format!("{} is a file and can hold only one database", file.display()),
                 "select a database with --database, or specify a directory to restore all".to_owned(),
@@ -297,12 +299,9 @@ impl<'a> Destination<'a> {
 
     /// Creates the staging directory, next to the destination files so that they need not be copied.
     fn staging(self) -> Result<tempfile::TempDir> {
-        let above = |path: &Path| match path.parent() {
-            Some(parent) if !parent.as_os_str().is_empty() => parent.to_owned(),
-            _ => PathBuf::from("."),
-        };
+        let above = |path: &Path| paths::parent(path).to_owned();
         let parent = match self {
-            Self::File(file) => above(file),
+            Self::File(file) => above(&paths::resolve(file).map_err(failed)?),
             Self::Directory(directory) if directory.is_dir() => directory.to_owned(),
             Self::Directory(directory) => above(directory),
             Self::Cluster(_) => std::env::temp_dir(),
@@ -449,7 +448,7 @@ fn targets(wanted: &[&Database], directory: &Path, replaces: bool) -> Result<Vec
                 advice: Some("choose another directory, or replace it with --replace".to_owned()),
             });
         }
-        Ok(target)
+        refuse_leftovers(&target).map(|()| target)
     };
     wanted.iter().map(target).collect()
 }
