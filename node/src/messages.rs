@@ -61,6 +61,8 @@ pub(crate) const SUPPORTS_HISTORY_CHECK: u16 = 32;
 pub(crate) const SUPPORTS_VIRTUAL_TABLES: u16 = 64;
 /// Capability: the node understands [`pacing`] messages.
 pub(crate) const SUPPORTS_PACING: u16 = 1 << 10;
+/// Capability: the node understands the [`history`] message about a rejected transaction.
+pub(crate) const SUPPORTS_STATES: u16 = 1 << 11;
 /// Capability: the node understands [`spare`] messages.
 pub(crate) const SUPPORTS_SPARES: u16 = 1 << 12;
 /// The node uploads a backup while it is the leader, or it does not. Earlier releases announce neither.

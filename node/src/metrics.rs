@@ -36,6 +36,8 @@ pub(crate) struct Counters {
     pub(crate) last_write_term: AtomicU64,
     /// The number of corrupt pages that were repaired.
     pub(crate) repaired_pages: AtomicU64,
+    /// The number of transactions that this node, or a follower of it, rejected because they build on another state.
+    pub(crate) state_mismatches: AtomicU64,
     pub(crate) transactions: Transactions,
     /// The Unix time of the last complete export to a client, or 0 if there has been none since the node started.
     copied: AtomicU64,

@@ -424,8 +424,9 @@ fn open(
     if following.generation() != Some(generation) {
         return Err(Unopened::NotNow);
     }
-    let done = store.mark.done();
-    if !store.begin(to).map_err(Unopened::Failed)? {
+    // A checkpoint may have run since the request, and the file is compared with the state at its target.
+    let (done, to) = (store.mark.done(), to.max(store.mark.target()));
+    if to > store.log.last_index() || !store.begin(to).map_err(Unopened::Failed)? {
         return Err(Unopened::NotNow);
     }
     store
@@ -435,7 +436,7 @@ fn open(
         return Err(Unopened::Missing);
     }
     let unable = |error: ferrolite_sql::Error| Unopened::Failed(error.into());
-    let sql = store.open_engine(name).map_err(unable)?;
+    let (sql, _) = store.open_engine(name).map_err(unable)?;
     let feed = Feed::new(store, &sql, name, done, to).map_err(Unopened::Failed)?;
     log::debug!(database = name, index = to; "opened for stale reads");
     let database = FollowedDatabase {

@@ -24,6 +24,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use ferrolite_pager::state::StateTracker;
 use ferrolite_sql::{Database, Waiter, WriteLock};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -36,6 +37,7 @@ pub(crate) use self::write_predictor::{Opening, WritePredictor};
 /// A committed transaction whose pages are not all in the database file.
 #[derive(Debug, Clone, Copy)]
 struct Pending {
+    number: u64,
     last_frame: u64,
     first_index: u64,
     /// The size of the database after the transaction, in pages.
@@ -73,6 +75,8 @@ pub(crate) struct LiveDatabase {
     pub(crate) name: String,
     pub(crate) sql: Arc<Database>,
     pub(crate) commits: CommitWatermark,
+    /// On the leader, the state after the last submitted transaction.
+    pub(crate) state: Mutex<Option<StateTracker>>,
     /// A quorum is known to have the schema versions below this one.
     committed_schemas: AtomicU64,
     pages: AtomicU64,
@@ -106,6 +110,7 @@ impl LiveDatabase {
             name,
             sql,
             commits: CommitWatermark::default(),
+            state: Mutex::default(),
             committed_schemas: AtomicU64::new(0),
             pages: AtomicU64::new(0),
             unbound: AtomicU64::new(0),
@@ -149,6 +154,7 @@ impl LiveDatabase {
             );
             unwritten.committed = last;
             unwritten.pending.push_back(Pending {
+                number,
                 last_frame: last.frame,
                 first_index,
                 pages,
@@ -219,6 +225,10 @@ impl LiveDatabase {
             }),
             "the log view needs entries from before {needed:?}"
         );
+        // A large transaction holds the lock while it waits for the quorum. The next checkpoint then frees the memory.
+        if let (Some(last), Some(Some(state))) = (last, self.state.try_lock().as_deref_mut()) {
+            state.checkpointed(last.number);
+        }
         // After a VACUUM the file is longer than the database, and the engine does not truncate it.
         if let Some(last) = last.filter(|last| last.last_frame == done) {
             self.sql.shrink_file(last.pages)?;

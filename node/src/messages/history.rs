@@ -4,6 +4,7 @@
 //! u8 'H' · u8 version = 1 · u8 kind · u128 cluster · u64 term · u64 match index, or 0
 //!   0 check   (u64 index · u64 term · u32 CRC-32 of the payload) for each sample
 //!   1 report  u64 index of a sample that differs, or 0 · (u64 index · u64 term) for each committed position
+//!   2 mismatch, with the rejected entry in place of the match index
 //! ```
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -13,6 +14,7 @@ pub(super) const HISTORY: u8 = b'H';
 const VERSION: u8 = 1;
 const CHECK: u8 = 0;
 const REPORT: u8 = 1;
+const MISMATCH: u8 = 2;
 /// Maximum number of samples in a check. The leader reads an entry for each.
 pub(crate) const MAX_SAMPLES: usize = 32;
 
@@ -38,6 +40,8 @@ pub(crate) enum HistoryBody {
         /// Where the terms of its committed entries begin and end.
         committed: Vec<Position>,
     },
+    /// From a follower: the entry `matched` builds on another state than it has.
+    Mismatch,
 }
 
 /// Identifies a log entry by its content.
@@ -52,12 +56,14 @@ impl HistoryMessage {
         let kind = match self.body {
             HistoryBody::Check(_) => CHECK,
             HistoryBody::Report { .. } => REPORT,
+            HistoryBody::Mismatch => MISMATCH,
         };
         let mut out = BytesMut::from(&[HISTORY, VERSION, kind][..]);
         out.put_u128_le(self.cluster);
         out.put_u64_le(self.term);
         out.put_u64_le(self.matched);
         match &self.body {
+            HistoryBody::Mismatch => {}
             HistoryBody::Check(samples) => {
                 for sample in samples {
                     put_positions(&mut out, &[sample.position]);
@@ -92,6 +98,7 @@ impl HistoryMessage {
                 fork: Some(bytes.try_get_u64_le().ok()?).filter(|index| *index != 0),
                 committed: positions(bytes)?,
             },
+            MISMATCH if bytes.is_empty() => HistoryBody::Mismatch,
             _ => return None,
         };
         Some(Self {

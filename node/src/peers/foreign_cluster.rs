@@ -60,20 +60,23 @@ pub(super) async fn investigate(
 }
 
 async fn members(socket: &Socket) -> io::Result<Vec<NodeInfo>> {
+    let format = NodesFormat::V1;
+    match request(socket, &Request::Cluster { format }).await? {
+        Response::Nodes { nodes, .. } => Ok(nodes),
+        _ => Err(io::Error::other("it did not list its members")),
+    }
+}
+
+/// Makes one request of the client protocol on a new connection.
+pub(super) async fn request(socket: &Socket, request: &Request) -> io::Result<Response> {
     let mut bytes = BytesMut::new();
     bytes.put_slice(&Version::One.encode());
-    let request = Request::Cluster {
-        format: NodesFormat::V1,
-    };
     request.encode(&mut bytes).map_err(io::Error::other)?;
     socket.write_all(&bytes.split()).await?;
     loop {
         let progress = take_message(&mut bytes, MAX_ANSWER_BYTES).map_err(io::Error::other)?;
         if let Progress::Message(header, body) = progress {
-            return match decode_response(header, body).map_err(io::Error::other)? {
-                Response::Nodes { nodes, .. } => Ok(nodes),
-                _ => Err(io::Error::other("it did not list its members")),
-            };
+            return decode_response(header, body).map_err(io::Error::other);
         }
         if socket.read(&mut bytes).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());

@@ -10,7 +10,9 @@
 //!          · u64 log index up to which its database files hold everything
 //!          · u32 checksum of its application's SQL functions (0, or absent in earlier releases: it has none)
 //!          · u8 length · its Ferrolite version in ASCII (absent in 0.1.0)
+//!          · u32 directory · u32 process · u64 starts · u64 last log index · u64 its term (absent up to 0.2.0)
 //! answer   (the only frame back) u8 1: accepted, or u8 0 and a reason in UTF-8
+//!          or, to a hello with the last line: u8 2 and why the caller is a copy, or u8 3 and u64 starts that it has had
 //! message  (every further frame) see `messages`
 //! ```
 //!
@@ -18,10 +20,11 @@
 //! further bytes at the end of a hello.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use ferrolite_consensus::{ClusterId, Index, NodeId};
+use ferrolite_consensus::{ClusterId, Index, NodeId, Position};
 use tokio::sync::watch;
 
 use crate::messages::versions::Version;
+use crate::storage::proof::superblock::Run;
 
 const MAGIC: &[u8; 4] = b"FRLP";
 const VERSION: u16 = 1;
@@ -52,6 +55,50 @@ pub(super) struct Hello {
     pub(super) functions: u32,
     /// `None` if it is malformed, which is no reason to refuse the peer.
     pub(super) version: Option<Version>,
+    /// The node's run, and the end of its log.
+    pub(super) standing: Option<(Run, Position)>,
+}
+
+/// The response to a [`Hello`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Answer {
+    Accepted,
+    /// The caller may try again.
+    Refused(String),
+    /// The caller runs on a copy of a member's data directory, and must stop.
+    Copy(String),
+    /// The caller's data directory was rolled back from one with this many starts.
+    RolledBack(u64),
+}
+
+impl Answer {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        match self {
+            Self::Refused(reason) => [&[0], reason.as_bytes()].concat(),
+            Self::Accepted => vec![1],
+            Self::Copy(reason) => [&[2], reason.as_bytes()].concat(),
+            Self::RolledBack(starts) => [&[3][..], &starts.to_le_bytes()].concat(),
+        }
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        Some(match bytes.split_first()? {
+            (0, reason) => Self::Refused(String::from_utf8_lossy(reason).into()),
+            (1, _) => Self::Accepted,
+            (2, reason) => Self::Copy(String::from_utf8_lossy(reason).into()),
+            (3, mut starts) => Self::RolledBack(starts.try_get_u64_le().ok()?),
+            _ => return None,
+        })
+    }
+
+    /// Why the connection is not accepted.
+    pub(crate) fn refusal(&self) -> Option<&str> {
+        match self {
+            Self::Accepted => None,
+            Self::Refused(reason) | Self::Copy(reason) => Some(reason),
+            Self::RolledBack(_) => Some("the caller's data directory is an older copy"),
+        }
+    }
 }
 
 /// The CRC-32 of a line `name min max` for each SQL function of the application. It is 0 if there are none.
@@ -79,6 +126,11 @@ impl Hello {
         hello.put_u32_le(self.functions);
         if let Some(version) = &self.version {
             version.encode(&mut hello);
+            if let Some((run, last)) = self.standing {
+                run.encode(&mut hello);
+                hello.put_u64_le(last.index);
+                hello.put_u64_le(last.term);
+            }
         }
         hello
     }
@@ -106,7 +158,18 @@ impl Hello {
             files_done: bytes.get_u64_le(),
             functions: bytes.try_get_u32_le().unwrap_or(0),
             version: Version::decode(&bytes),
+            standing: Self::decode_standing(&bytes),
         })
+    }
+
+    /// Decodes what follows the version at the start of `bytes`.
+    fn decode_standing(bytes: &[u8]) -> Option<(Run, Position)> {
+        let mut rest = bytes.get(usize::from(*bytes.first()?) + 1..)?;
+        let run = Run::decode(&mut rest)?;
+        Some((
+            run,
+            Position::new(rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?),
+        ))
     }
 
     /// Whether the peer belongs to another cluster, and considers this node one of its members.
@@ -158,6 +221,7 @@ mod tests {
             files_done: 6,
             functions,
             version: Some(Version::own()),
+            standing: None,
         };
         hello.encode()
     }

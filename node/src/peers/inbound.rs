@@ -13,8 +13,8 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio::time::{Instant, timeout};
 
 use super::framing::{MAX_FRAME_BYTES, holds_frame, put_frame, read_frame_within};
-use super::handshake::{Hello, Identity};
-use super::{Addresses, Connector, HANDSHAKE_TIMEOUT, foreign_cluster};
+use super::handshake::{Answer, Hello, Identity};
+use super::{Addresses, Connector, HANDSHAKE_TIMEOUT, admission, foreign_cluster};
 use crate::buffers::Buffers;
 use crate::messages::{
     AUTOMATIC_ROLE, IS_RESPONSE, PageMessage, PeerMessage, SUPPORTS_VIRTUAL_TABLES,
@@ -72,32 +72,42 @@ pub(crate) async fn accept(
         Some(reason) => Err(reason),
         None => hello.and_then(|hello| hello.check(&identity, from).map(|()| hello)),
     };
-    let mut answer = BytesMut::new();
-    let framed = match &checked {
-        Ok(_) => put_frame(&mut answer, &[1]),
-        Err(reason) => {
-            log::warn!(peer = from, address:%, reason:%; "refused a peer");
-            put_frame(&mut answer, &[&[0], reason.as_bytes()].concat())
-        }
-    };
-    let (_, socket) = reader.get_ref().get_ref();
-    let is_told = framed.is_ok() && socket.write_all(&answer).await.is_ok();
-    let Some(hello) = checked.ok().filter(|_| is_told) else {
-        if let Some(cluster) = claimant {
-            drop(reader);
-            foreign_cluster::investigate(&handle, &calls, cluster, &address).await;
-        }
-        return;
-    };
     let member = {
         let status = handle.status.borrow();
         let members = status.configuration.as_ref();
         members.and_then(|members| members.member(from)).cloned()
     };
     // Another data directory with a member's id must not displace the member.
-    let is_genuine = member
-        .as_ref()
-        .is_none_or(|member| member.accepts(hello.incarnation));
+    let is_genuine = checked.as_ref().is_ok_and(|hello| {
+        member
+            .as_ref()
+            .is_none_or(|it| it.accepts(hello.incarnation))
+    });
+    let verdict = match &checked {
+        Ok(hello) if is_genuine => {
+            let configured = member.as_ref().map_or(&address, |it| &it.address);
+            admission::admit(&handle, &addresses, &calls, configured, (hello, &address)).await
+        }
+        Ok(_) => Answer::Accepted,
+        Err(reason) => Answer::Refused(reason.clone()),
+    };
+    if let Some(reason) = verdict.refusal() {
+        log::warn!(peer = from, address:%, reason:%; "refused a peer");
+    }
+    let mut answer = BytesMut::new();
+    let framed = put_frame(&mut answer, &verdict.encode());
+    let (_, socket) = reader.get_ref().get_ref();
+    let is_told = framed.is_ok() && socket.write_all(&answer).await.is_ok();
+    let Some(hello) = checked
+        .ok()
+        .filter(|_| is_told && verdict == Answer::Accepted)
+    else {
+        if let Some(cluster) = claimant {
+            drop(reader);
+            foreign_cluster::investigate(&handle, &calls, cluster, &address).await;
+        }
+        return;
+    };
     if is_genuine {
         addresses.note(from, address.clone(), member.map(|member| member.address));
         handle.peer_versions.note(from, hello.version.clone());

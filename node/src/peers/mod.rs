@@ -11,13 +11,14 @@
 //! # Peer addresses
 //!
 //! A node's address comes from the configuration until the node announces a different one, which it can do with each
-//! connection. The most recent information wins ([`Addresses`]). Nodes that have all moved at once thus only need to
+//! [admitted](admission) connection. The most recent information wins ([`Addresses`]). Nodes that have all moved at once thus only need to
 //! find each other, and a leader then writes the new addresses into the configuration.
 
+pub(crate) mod admission;
 mod connector;
 mod foreign_cluster;
 pub(crate) mod framing;
-mod handshake;
+pub(crate) mod handshake;
 mod inbound;
 mod outbound;
 mod send_queue;
@@ -50,6 +51,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
     announced: Mutex<HashMap<NodeId, Announced>>,
+    /// The address and the process that were last [admitted](admission) as each node.
+    admitted: Mutex<HashMap<NodeId, (String, Option<u32>)>>,
     /// Dropping a sender closes the connection that has the receiver.
     accepted: Mutex<HashMap<NodeId, oneshot::Sender<()>>>,
 }

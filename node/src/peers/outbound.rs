@@ -26,9 +26,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::HANDSHAKE_TIMEOUT;
+use super::admission::Claimant;
 use super::connector::Connector;
 use super::framing::{put_frame, read_frame};
-use super::handshake::{Hello, Identity};
+use super::handshake::{Answer, Hello, Identity};
 use super::send_queue::SendQueue;
 use crate::buffers::Buffers;
 use crate::certificates::{explain_tls_error, has_certificate};
@@ -36,7 +37,7 @@ use crate::liveness::Redial;
 use crate::messages::{
     AUTOMATIC_ROLE, HAS_BACKUP, IS_RESPONSE, LACKS_BACKUP, SUPPORTS_FEED_HISTORY,
     SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_NAMES, SUPPORTS_PACING, SUPPORTS_SPARES,
-    SUPPORTS_USERS, SUPPORTS_VIRTUAL_TABLES,
+    SUPPORTS_STATES, SUPPORTS_USERS, SUPPORTS_VIRTUAL_TABLES,
 };
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
@@ -245,6 +246,7 @@ impl Outbound {
                 | SUPPORTS_HISTORY_CHECK
                 | SUPPORTS_VIRTUAL_TABLES
                 | SUPPORTS_SPARES
+                | SUPPORTS_STATES
                 | role
                 | backup
                 | response,
@@ -255,19 +257,24 @@ impl Outbound {
             files_done: self.handle.store.mark.done(),
             functions: super::handshake::functions_checksum(&self.handle.store.functions()),
             version: Some(crate::messages::versions::Version::own()),
+            standing: Claimant::own(&self.handle).standing,
         };
         put_frame(&mut out, &hello.encode())?;
         socket.write_all(&out).await?;
         let answer = read_frame(&mut socket, &Buffers::new()).await?;
-        match answer.split_first() {
-            Some((1, _)) => Ok(socket),
-            Some((0, reason)) => Err(format!(
-                "the peer refused the connection: {}",
-                String::from_utf8_lossy(reason)
-            )
-            .into()),
-            _ => Err("invalid handshake response".to_owned().into()),
+        let answer = Answer::decode(&answer).ok_or("invalid handshake response".to_owned())?;
+        let Some(reason) = answer.refusal() else {
+            return Ok(socket);
+        };
+        match answer {
+            Answer::Copy(_) => {
+                log::error!(peer = self.to, reason; "a peer has found that this node is a copy");
+                self.handle.send(Event::Copy);
+            }
+            Answer::RolledBack(starts) => self.handle.send(Event::RolledBack(starts)),
+            _ => {}
         }
+        Err(format!("the peer refused the connection: {reason}").into())
     }
 
     /// Serves the connection until it fails or the replica requests its replacement.

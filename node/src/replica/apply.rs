@@ -50,7 +50,22 @@ impl Replica {
     fn note_entry(&mut self, now: u64, entry: &Entry) -> Result<(), Error> {
         self.files.count(entry.payload.len());
         match entry.kind {
-            EntryKind::Noop => self.files.open.new_leader(),
+            EntryKind::Noop => {
+                self.files.open.new_leader();
+                // The previous leader named no states. A checkpoint measures them, so that the new one can be checked.
+                if self
+                    .node
+                    .store
+                    .proof
+                    .chain
+                    .lock()
+                    .unmeasured(entry.index)
+                    .next()
+                    .is_some()
+                {
+                    self.files.want_checkpoint();
+                }
+            }
             EntryKind::Normal => {
                 let part = PartHeader::decode(&entry.payload)?;
                 let committed = self.files.open.take(entry.index, &part);

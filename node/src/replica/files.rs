@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ferrolite_consensus::{Configuration, Index};
+use ferrolite_consensus::{Configuration, Entry, EntryKind, Index};
 use ferrolite_wal::frames::Assembler;
 
 use super::retention::Sending;
@@ -70,6 +70,19 @@ impl Files {
             purge_requested: 0,
             sending: BTreeMap::new(),
         }
+    }
+
+    /// Records the configurations in appended entries. Raft reports only the last, but the log may later start between two.
+    pub(super) fn note_configurations(&mut self, entries: &[Entry]) {
+        let first = entries.first().map_or(Index::MAX, |entry| entry.index);
+        self.configurations.retain(|(index, _)| *index < first);
+        let decode = |it: &Entry| Some((it.index, Configuration::decode(&it.payload).ok()?));
+        self.configurations.extend(
+            entries
+                .iter()
+                .filter(|it| it.kind == EntryKind::Config)
+                .filter_map(decode),
+        );
     }
 
     /// Counts an applied entry with a payload of this length.

@@ -69,6 +69,7 @@ impl Replica {
             status.behind_bytes = behind_bytes;
             status.metrics = self.raft.metrics();
             status.roles = roles;
+            status.has_mismatch = self.is_disputing();
             status.leader_messages = self.spares.leader_messages;
             status.peers.clear();
             status.peers.extend(self.raft.peers());

@@ -26,6 +26,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ferrolite_pager::auto_vacuum::{FreedPages, has_pointer_map, pointer_map_pages};
 use ferrolite_pager::format::{RawHeader, set_wal_mode};
+use ferrolite_pager::state::StateHasher;
 use ferrolite_pager::validate;
 use ferrolite_sql::convert::ConversionOptions;
 use ferrolite_sql::{NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, WriteLock};
@@ -80,6 +81,8 @@ pub(crate) struct Import {
     freed: Option<FreedPages>,
     /// Writes the pages to the log as one transaction. `None` while the file still has to be converted.
     writer: Option<PartWriter>,
+    /// The state that the written pages make up.
+    state: StateHasher,
     /// Whether only the commit remains.
     is_ready: bool,
     /// Whether unsupported objects are omitted instead of failing the import.
@@ -149,6 +152,7 @@ impl Import {
             schema_format: NEWEST_SCHEMA_FORMAT,
             freed: None,
             writer: None,
+            state: StateHasher::default(),
             is_ready: false,
             skips_unsupported: false,
             notes: Vec::new(),
@@ -226,7 +230,9 @@ impl Import {
         import.wait(0).await?;
         if let Some(writer) = import.writer.take() {
             let user = user.filter(|_| import.handle.logs_users(&import.database.name));
-            let last = writer.finish_for(import.pages, user.as_deref());
+            let last = writer
+                .with_transition(import.state.replacement())
+                .finish_for(import.pages, user.as_deref());
             import.propose(last, true);
         }
         import.wait(0).await
@@ -305,6 +311,7 @@ impl Import {
     fn begin_transaction(&mut self) -> Result<(), Failure> {
         let id = self.handle.store.next_transaction();
         let writer = PartWriter::new(&self.database.name, self.cluster_page_size, id);
+        self.state = StateHasher::default();
         self.writer = Some(writer.map_err(Error::from)?);
         Ok(())
     }
@@ -337,6 +344,7 @@ impl Import {
             return Err(Failure::new(ErrorCode::MISUSE, "the import has ended"));
         };
         let (_, full) = writer.push(self.next_page, image).map_err(Error::from)?;
+        self.state.push(image);
         self.next_page += 1;
         if let Some(part) = full {
             self.propose(part, false);

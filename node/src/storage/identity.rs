@@ -9,6 +9,7 @@ use ferrolite_wal::slot::{SlotFile, SlotKind};
 use crate::environment::Random;
 use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
+use crate::storage::proof::superblock::Superblock;
 
 pub(crate) const IDENTITY: SlotKind = SlotKind {
     name: "identity",
@@ -18,7 +19,8 @@ pub(crate) const IDENTITY: SlotKind = SlotKind {
 pub(crate) const HARD_STATE: SlotKind = SlotKind {
     name: "hard-state",
     magic: *b"FRLT-hs\0",
-    version: 1,
+    // Version 2 also locks out the releases that would not update the manifest.
+    version: 2,
 };
 
 /// The encoded size of a node's id and incarnation.
@@ -36,7 +38,7 @@ pub(crate) enum RolePolicy {
 }
 
 /// The id and incarnation of the directory's owner, if it has one.
-fn identity(root: &dyn Backend) -> Result<Option<(u64, u64)>, Error> {
+pub(super) fn identity(root: &dyn Backend) -> Result<Option<(u64, u64)>, Error> {
     let Some((_, payload)) = SlotFile::open(root, IDENTITY)? else {
         return Ok(None);
     };
@@ -81,25 +83,60 @@ pub(super) fn identify(root: &dyn Backend, id: u64, random: &dyn Random) -> Resu
 /// Assigns the directory to node `id`, regardless of its previous owner, and returns its new incarnation.
 pub(super) fn renew(root: &dyn Backend, id: u64, random: &dyn Random) -> Result<u64, Error> {
     let incarnation = random.next()?.max(1);
+    if let Some(superblock) = Superblock::open(root)? {
+        // Until the next start has recorded the new incarnation, the other files may name any.
+        let mut evidence = superblock.evidence.lock();
+        (evidence.incarnation, evidence.is_rolled_back) = (0, false);
+        drop(evidence);
+        superblock.save()?;
+    }
     let payload = [id.to_le_bytes(), incarnation.to_le_bytes()].concat();
     SlotFile::create(root, IDENTITY, &payload)?;
     Ok(incarnation)
 }
 
-pub(super) fn open_hard_state(root: &dyn Backend) -> Result<(SlotFile, HardState), Error> {
-    match SlotFile::open(root, HARD_STATE)? {
-        Some((slot, payload)) => {
-            let state = HardState::decode(&payload).map_err(|_| damaged(HARD_STATE.name))?;
-            // The value read may exist only in the page cache, from a save that a crash interrupted. It must be durable
-            // before anything depends on it.
-            slot.save(&payload)?;
-            Ok((slot, state))
-        }
-        None => {
-            let state = HardState::default();
-            Ok((SlotFile::create(root, HARD_STATE, &state.encode())?, state))
-        }
+/// The content of [`HARD_STATE`]. In version 1, and until the first start is complete, both numbers are 0.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct SavedHardState {
+    pub(crate) state: HardState,
+    /// The incarnation of the directory to which the file belongs.
+    pub(crate) incarnation: u64,
+    /// How often the file has been saved.
+    pub(crate) saves: u64,
+}
+
+impl SavedHardState {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        [
+            &self.state.encode()[..],
+            &self.incarnation.to_le_bytes(),
+            &self.saves.to_le_bytes(),
+        ]
+        .concat()
     }
+
+    pub(super) fn decode(payload: &[u8]) -> Option<Self> {
+        let (state, rest) = payload.split_at_checked(HardState::default().encode().len())?;
+        Some(Self {
+            state: HardState::decode(state).ok()?,
+            incarnation: u64_at(rest, 0).unwrap_or(0),
+            saves: u64_at(rest, 8).unwrap_or(0),
+        })
+    }
+
+    pub(super) fn read(root: &dyn Backend) -> Result<Option<Self>, Error> {
+        let decode = |(_, payload): (_, Vec<u8>)| {
+            Self::decode(&payload).ok_or_else(|| damaged(HARD_STATE.name))
+        };
+        Ok(SlotFile::open(root, HARD_STATE)?.map(decode).transpose()?)
+    }
+}
+
+pub(super) fn open_hard_state(root: &dyn Backend) -> Result<SlotFile, Error> {
+    Ok(match SlotFile::open(root, HARD_STATE)? {
+        Some((slot, _)) => slot,
+        None => SlotFile::create(root, HARD_STATE, &SavedHardState::default().encode())?,
+    })
 }
 
 /// The node's policy: the greater of the one that is `asked` for now, which is recorded, and that of earlier starts.

@@ -10,6 +10,7 @@ use crate::environment::Random;
 use crate::error::Error;
 use crate::storage::deletion::is_deletion_entry;
 use crate::storage::membership;
+use crate::storage::proof::chain::Link;
 use crate::storage::store::Store;
 
 /// The state from which the replica starts.
@@ -24,6 +25,16 @@ impl InitialState {
     /// Whether the node has never belonged to a cluster. An interrupted bootstrap may have left its first entry.
     pub(crate) fn is_fresh(&self) -> bool {
         self.recovered.hard_state.cluster == 0 && self.recovered.last_index <= 1
+    }
+
+    /// Whether the node is the only member.
+    pub(super) fn is_alone(&self) -> bool {
+        let latest = self
+            .recovered
+            .configurations
+            .last()
+            .or(self.recovered.configuration.as_ref());
+        latest.is_some_and(|(_, it)| it.members().len() == 1)
     }
 
     pub(crate) fn cluster(&self) -> u128 {
@@ -54,6 +65,7 @@ impl Store {
         let (done, mut deletion) = (recovered.applied, None);
         self.scan(boundary_index.saturating_add(1), end, |entry| {
             recovered.push(&entry)?;
+            self.note_logged(&entry);
             let is_normal = entry.kind == EntryKind::Normal;
             if entry.index <= done && is_normal && is_deletion_entry(&entry.payload)? {
                 deletion = Some(entry.index);
@@ -94,6 +106,7 @@ impl Store {
             payload: first.payload.clone(),
         }])?;
         self.log.sync()?;
+        self.proof.chain.lock().append(Link::of(&first));
         self.save_hard_state(&state)?;
         Ok(InitialState {
             recovered: Recovered::from_entries(state, &[first], 0)?,

@@ -33,6 +33,8 @@ pub(crate) enum Work {
     HardState { seq: u64, state: HardState },
     /// Replace the content of an optional file in the data directory, without a sync.
     Hint { file: &'static str, bytes: Vec<u8> },
+    /// Save the superblock.
+    Superblock,
     /// Drop the entries before `first`.
     Purge { first: Index },
     /// Drop the entries before `first`, and leave none of their bytes on the disk.
@@ -195,6 +197,10 @@ fn write(
             let begun = Instant::now();
             store.log.sync()?;
             store.counters.syncs.record(begun.elapsed());
+            store
+                .proof
+                .superblock
+                .note_log(store.log.durable_position(), begun)?;
             appended.drain(..).for_each(&report);
         }
         Ok(())
@@ -251,6 +257,7 @@ fn write(
                     log::debug!(file, error:%; "cannot write an optional file");
                 }
             }
+            Work::Superblock => store.proof.superblock.save()?,
             Work::DropSpares => store.log.drop_spares()?,
             Work::Reset { token, install } => {
                 sync(&mut appended)?;
@@ -306,7 +313,7 @@ fn free_space(
     Ok(true)
 }
 
-fn record(entry: &Entry) -> Record {
+pub(super) fn record(entry: &Entry) -> Record {
     Record {
         index: entry.index,
         term: entry.term,

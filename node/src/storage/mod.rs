@@ -3,8 +3,8 @@
 //! [`open`](open()) opens the directory, and [`store`] holds its parts. [`log_writer`] is the only writer of the log.
 //! [`redo`] writes committed pages from the log into the database files that no SQL engine has open. [`pages`],
 //! [`page_image_cache`] and [`anchors`] deal with the encoding of pages in the log. [`snapshot`] copies files between
-//! nodes. [`scrub`] finds corrupt pages, and [`repair`] restores them. Nothing here depends on which node is the
-//! leader.
+//! nodes. [`scrub`] finds corrupt pages, and [`repair`] restores them. [`proof`] shows that the files belong
+//! together. Nothing here depends on which node is the leader.
 
 pub(crate) mod anchors;
 pub(crate) mod backup_hold;
@@ -13,6 +13,8 @@ pub(crate) mod commit_times;
 pub(crate) mod deletion;
 pub(crate) mod disk_space;
 pub(crate) mod dqlite_migration;
+#[cfg(feature = "encryption")]
+pub mod encryption;
 pub(crate) mod files;
 pub(crate) mod identity;
 pub(crate) mod initial_state;
@@ -22,6 +24,7 @@ pub(crate) mod membership;
 pub(crate) mod open;
 pub(crate) mod page_image_cache;
 pub(crate) mod pages;
+pub(crate) mod proof;
 pub(crate) mod recovered_members;
 pub mod recovery;
 pub(crate) mod redo;

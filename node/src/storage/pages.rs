@@ -9,7 +9,7 @@ use ferrolite_consensus::Index;
 use ferrolite_pager::PageFile;
 use ferrolite_wal::Log;
 pub(crate) use ferrolite_wal::frames::Placed;
-use ferrolite_wal::frames::{self, PART_BYTES, PartWriter, Previous, TransactionId};
+use ferrolite_wal::frames::{self, PART_BYTES, PartWriter, Previous, TransactionId, Transition};
 use ferrolite_wal::view::{FrameLocation, PageSource, StagedPage, TakenTransaction};
 
 use crate::error::Error;
@@ -108,6 +108,7 @@ pub(crate) struct SmallTransaction {
     pub(crate) id: TransactionId,
     pub(crate) page_size: u32,
     pub(crate) pages: Vec<StagedPage>,
+    pub(crate) transition: Option<Transition>,
     /// The committing user, for change data capture.
     pub(crate) user: Option<Arc<str>>,
 }
@@ -170,6 +171,10 @@ impl SmallTransaction {
             };
             logged.push((page.page_no, image));
         }
+        let writer = self
+            .transition
+            .into_iter()
+            .fold(writer, PartWriter::with_transition);
         let encoded = Encoded {
             first_part: 0,
             payloads: vec![writer.finish_for(db_size, self.user.as_deref())],
@@ -242,8 +247,16 @@ impl Encoder {
     }
 
     /// Returns the remaining parts, the last of which commits the transaction and records its user.
-    pub(crate) fn finish(mut self, db_size: u32, user: Option<&str>) -> Encoded {
-        let last = self.writer.finish_for(db_size, user);
+    pub(crate) fn finish(
+        mut self,
+        db_size: u32,
+        transition: Transition,
+        user: Option<&str>,
+    ) -> Encoded {
+        let last = self
+            .writer
+            .with_transition(transition)
+            .finish_for(db_size, user);
         self.ready.payloads.push(last);
         self.ready
     }

@@ -17,7 +17,6 @@ use std::path::Path;
 use ferrolite_consensus as consensus;
 pub use ferrolite_consensus::Role;
 use ferrolite_consensus::{Configuration, Entry, HardState, Index, Recovered, Term, force_members};
-use ferrolite_wal::Record;
 
 use crate::environment::SystemRandom;
 use crate::environment::data_directory::DataDirectory;
@@ -25,6 +24,7 @@ use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::options::Options;
 use crate::settings_record::Record as Settings;
+use crate::storage::log_writer::record;
 use crate::storage::{
     self, dqlite_migration, identity, initial_state, inspection, recovered_members,
 };
@@ -227,17 +227,18 @@ pub(super) fn found(
     members: &Configuration,
 ) -> Result<NewCluster, Error> {
     let id = members.voter_ids().first().copied().unwrap_or_default();
+    if let Some(owner) = directory.owner()? {
+        // The old cluster ignores the node once it has a new incarnation, so find every obstacle first.
+        let (store, past) = storage::open(directory.environment()?, owner, &Options::default())?;
+        let (_, entry) = force(&past.recovered, store.incarnation(), members)?;
+        store.log.reserve(&[record(&entry)])?;
+    }
     identity::renew(&*directory.lock()?, id, &SystemRandom)?;
     let (store, past) = storage::open(directory.environment()?, id, &Options::default())?;
     let recovered = past.recovered;
     let (state, entry) = force(&recovered, store.incarnation(), members)?;
     store.save_hard_state(&state)?;
-    store.log.append(&[Record {
-        index: entry.index,
-        term: entry.term,
-        kind: entry.kind.to_byte(),
-        payload: entry.payload,
-    }])?;
+    store.log.append(&[record(&entry)])?;
     store.log.sync()?;
     let last = recovered.last_position();
     Ok(NewCluster {

@@ -34,7 +34,7 @@ impl Store {
         if done < target && target <= self.log.last_index() && !self.has_lost_end() {
             log::info!(from = done, to = target; "finishing an interrupted checkpoint");
             match self.redo(target) {
-                Ok(_) => self.mark.settle(),
+                Ok(_) => {}
                 // The entries will be fetched again, and the files are not used before they are complete.
                 Err(Error::Storage(error)) if error.is_damaged() => {
                     log::error!(
@@ -70,12 +70,13 @@ impl Store {
         if !self.begin(to)? {
             return Ok(from);
         }
-        let open_from = self.write_pages(from, to, wanted)?;
+        let open_from = self.write_pages(from, to, &wanted)?;
+        self.settle(to, &wanted)?;
         if !self.sync_pages()? {
             return Ok(from);
         }
         let done = open_from.map_or(to, |open| to.min(open.saturating_sub(1)));
-        self.mark.finish(done)?;
+        self.finish(done, wanted)?;
         Ok(done.max(from))
     }
 
@@ -96,6 +97,7 @@ impl Store {
         to: Index,
         wanted: impl Fn(&str) -> bool,
     ) -> Result<Option<Index>, Error> {
+        self.extend_chain(to)?;
         let mut redo = Redo {
             store: self,
             open: Assembler::default(),
@@ -178,6 +180,8 @@ impl Redo<'_> {
     fn resize(&mut self, last: &Part, db_size: u32) -> Result<(), Error> {
         let name = last.database();
         if !self.files.contains_key(name) {
+            // This fails if the file is lost. The pages would make a new one with holes.
+            self.store.has_file(name)?;
             let outcome = Outcome {
                 page_size: last.page_size(),
                 pages: BTreeMap::new(),

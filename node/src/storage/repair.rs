@@ -233,6 +233,7 @@ mod tests {
                 image: Bytes::from(page),
             }],
             user: None,
+            transition: None,
         };
         let small = small.encode("a", 2, index, reach, images).unwrap();
         for (page_no, image) in small.images {

@@ -39,6 +39,7 @@ use crate::buffers::Buffers;
 use crate::error::Error;
 use crate::log_throttle::LogThrottle;
 use crate::storage::membership;
+use crate::storage::proof::chain::Chain;
 use crate::storage::store::Store;
 
 pub(crate) use self::copy::{CopiedChunk, CopyChunk};
@@ -183,6 +184,8 @@ impl Snapshots {
             return Ok(None);
         }
         if offset == sending.source.len() {
+            // The pages of a file that was lost during the transfer were sent as zeros.
+            self.store.prove_for_snapshot()?;
             let data = last_chunk(self.store.mark.target());
             return Ok(Some(ChunkRead {
                 token,
@@ -226,6 +229,7 @@ impl Snapshots {
         // The receiver's log begins with the anchor. Rewriting some pages that the files already hold is harmless.
         let index = anchor.saturating_sub(1);
         let base = Some(base).filter(|base| *base <= done).unwrap_or(0);
+        self.store.prove_for_snapshot()?;
         let names = self.store.list()?.into_iter().map(|(name, _)| name);
         let files = Arc::clone(&self.store);
         let source = SnapshotSource::on_demand(names.collect(), files, self.store.page_size, base)?;
@@ -352,7 +356,7 @@ impl Snapshots {
 
 impl DatabaseFiles for Store {
     fn open(&self, database: &str) -> Result<Option<Arc<PageFile>>, ferrolite_pager::Error> {
-        let exists = self.has_file(database)?;
+        let exists = self.file_bytes(database)? > 0;
         exists.then(|| self.files.get(database)).transpose()
     }
 }
@@ -463,6 +467,8 @@ impl Install {
         if let Some(witness) = store.witness.get() {
             witness.replacing_files();
         }
+        // The snapshot may remove any file.
+        *store.proof.chain.lock() = Chain::default();
         let apply = || self.pending.apply_in(&store.databases);
         store.files.while_replacing(apply)?;
         let meta = &self.note.meta;

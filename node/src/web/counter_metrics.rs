@@ -101,6 +101,12 @@ pub(super) fn families(handle: &Handle, history: &History) -> Vec<Family> {
             float(damaged_pages(handle)),
         ),
         Family::single(
+            "ferrolite_state_mismatches_total",
+            "Transactions that a follower rejected because its database has another state.",
+            Kind::Counter,
+            float(counters.state_mismatches.load(Ordering::Relaxed)),
+        ),
+        Family::single(
             "ferrolite_repaired_pages_total",
             "Corrupt pages repaired.",
             Kind::Counter,

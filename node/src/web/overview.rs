@@ -366,7 +366,7 @@ mod tests {
             include_str!("../node/listener.rs"),
             include_str!("../peers/outbound.rs"),
             include_str!("../replica/actions.rs"),
-            include_str!("../replica/disk.rs"),
+            include_str!("../replica/health.rs"),
             include_str!("../replica/reopening.rs"),
             include_str!("../storage/disk_space.rs"),
             include_str!("../storage/log_writer.rs"),

@@ -93,6 +93,11 @@ pub enum Error {
     /// Committed writes do not reach the continuous backup, for this reason.
     #[error("the backup has stopped: {0}")]
     BackupStopped(String),
+    /// A follower rejects the leader's transaction, because its database has another state.
+    #[error(
+        "replication is blocked: a database has different states on the leader and a follower; see their logs"
+    )]
+    StateMismatch,
     /// The nodes belong to different clusters.
     #[error("the nodes belong to different clusters: {0}")]
     SeveralClusters(String),

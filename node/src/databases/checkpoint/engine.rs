@@ -90,7 +90,7 @@ pub(crate) fn checkpoint<'a>(
         }
     }
     if store.sync_pages()? {
-        store.mark.finish(done)?;
+        store.finish(done, |_| true)?;
     }
     Ok(store.mark.done())
 }
@@ -193,7 +193,7 @@ mod tests {
     fn the_mark_covers_what_the_engine_copies() {
         let directory = tempfile::tempdir().unwrap();
         let store = open_for_test(directory.path(), &Options::default());
-        let engine = store.open_engine("a").unwrap();
+        let (engine, _) = store.open_engine("a").unwrap();
         let database = Arc::new(LiveDatabase::new("a".to_owned(), engine));
         write(&database, "CREATE TABLE t(x)", 5);
         write(&database, "INSERT INTO t VALUES (randomblob(20000))", 9);
@@ -212,7 +212,7 @@ mod tests {
     fn frames_keep_their_numbers_until_they_are_bound() {
         let directory = tempfile::tempdir().unwrap();
         let store = open_for_test(directory.path(), &Options::default());
-        let engine = store.open_engine("a").unwrap();
+        let (engine, _) = store.open_engine("a").unwrap();
         let database = LiveDatabase::new("a".to_owned(), engine);
         database.binding();
         write(&database, "CREATE TABLE t(x)", 5);
@@ -229,7 +229,7 @@ mod tests {
     fn many_frames_are_copied_before_writers_are_blocked() {
         let directory = tempfile::tempdir().unwrap();
         let store = open_for_test(directory.path(), &Options::default());
-        let engine = store.open_engine("a").unwrap();
+        let (engine, _) = store.open_engine("a").unwrap();
         let database = LiveDatabase::new("a".to_owned(), engine);
         let view = database.sql.view();
         write(&database, "CREATE TABLE t(x)", 5);
@@ -247,7 +247,7 @@ mod tests {
     fn a_checkpoint_truncates_the_file() {
         let directory = tempfile::tempdir().unwrap();
         let store = open_for_test(directory.path(), &Options::default());
-        let engine = store.open_engine("a").unwrap();
+        let (engine, _) = store.open_engine("a").unwrap();
         let database = Arc::new(LiveDatabase::new("a".to_owned(), engine));
         let file = store.file("a").unwrap();
         let all = [Arc::clone(&database)];

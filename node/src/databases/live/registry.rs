@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ferrolite_pager::state::StateTracker;
 use ferrolite_sql::Database;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::watch;
@@ -317,7 +318,7 @@ impl Registry {
         &self,
         name: &str,
         admission: &Admission<'_>,
-        open: impl FnOnce() -> Result<Arc<Database>, ferrolite_sql::Error>,
+        open: impl FnOnce() -> Result<(Arc<Database>, StateTracker), ferrolite_sql::Error>,
     ) -> Result<Arc<LiveDatabase>, OpenRefusal> {
         let mut registry = self.admit(name, admission);
         if !registry.serving {
@@ -330,8 +331,9 @@ impl Registry {
             self.touch(database);
             return Ok(Arc::clone(database));
         }
-        let sql = open().map_err(OpenRefusal::Failed)?;
+        let (sql, state) = open().map_err(OpenRefusal::Failed)?;
         let database = Arc::new(LiveDatabase::new(name.to_owned(), sql));
+        *database.state.lock() = Some(state);
         self.touch_new(&database);
         registry
             .databases

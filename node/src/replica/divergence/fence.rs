@@ -19,21 +19,25 @@ const FILE: SlotKind = SlotKind {
 
 /// Why a node is stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::replica) enum Fence {
+pub(crate) enum Fence {
     /// The leader's history differs from this node's at this entry, or earlier.
     Diverged { index: Index },
     /// This node has bootstrapped a cluster, although it is a member of this older one.
     SecondCluster { older: ClusterId },
+    /// The data directory is a copy of a member's.
+    Copy,
+    /// A database differs from the majority's before this entry.
+    OtherState { index: Index },
 }
 
 impl Fence {
     /// Fails if the data directory is fenced.
-    pub(in crate::replica) fn check(store: &Store, id: u64) -> Result<(), Error> {
+    pub(in crate::replica) fn check(store: &Store) -> Result<(), Error> {
         let Some((_, payload)) = SlotFile::open(store.directory(), FILE)? else {
             return Ok(());
         };
         match Self::decode(&payload, store.incarnation()) {
-            Some(fence) => Err(Error::Fenced(fence.explain(store, id))),
+            Some(fence) => Err(Error::Fenced(fence.explain(store))),
             None => Ok(()),
         }
     }
@@ -42,6 +46,8 @@ impl Fence {
         let (reason, detail) = match self {
             Self::Diverged { index } => (0, index.into()),
             Self::SecondCluster { older } => (1, older),
+            Self::Copy => (2, 0),
+            Self::OtherState { index } => (3, index.into()),
         };
         let mut payload = incarnation.to_le_bytes().to_vec();
         payload.put_u8(reason);
@@ -58,12 +64,26 @@ impl Fence {
             1 => Some(Self::SecondCluster {
                 older: rest.try_get_u128_le().ok()?,
             }),
+            2 => Some(Self::Copy),
+            3 => Some(Self::OtherState {
+                index: rest.try_get_u64_le().ok()?,
+            }),
             _ => None,
         }
     }
 
-    fn explain(self, store: &Store, id: u64) -> String {
-        let directory = store.space.directory().display();
+    /// Keeps the node from starting on its data directory again, and returns the explanation.
+    pub(crate) fn record(self, store: &Store) -> String {
+        if let Err(error) =
+            SlotFile::create(store.directory(), FILE, &self.encode(store.incarnation()))
+        {
+            log::error!(error:%; "cannot record that this node must stay stopped; do not restart it on this data directory");
+        }
+        self.explain(store)
+    }
+
+    fn explain(self, store: &Store) -> String {
+        let (id, directory) = (store.id, store.space.directory().display());
         let rejoin = format!(
             "remove this node from the cluster (ferrolite cluster remove {id}), move {directory} aside, and start the node with --join"
         );
@@ -72,6 +92,14 @@ impl Fence {
                 "the leader's log contradicts entries that this node has committed, at or before entry {index}; a node's disk was \
                  probably restored from an older image. This node's files are kept, and may hold acknowledged writes that the cluster \
                  has lost. To read them, run `ferrolite recover` on a copy of {directory}. To rejoin, {rejoin}"
+            ),
+            Self::Copy => format!(
+                "{directory} is a copy of the data directory of node {id}, and cannot be a member of that node's cluster. To make an \
+                 independent cluster from it, run `ferrolite recover` on it. To move the node, stop it before you copy its directory"
+            ),
+            Self::OtherState { index } => format!(
+                "a database on this node has another state than on the majority of the voters, as entry {index} has shown; its file \
+                 was probably lost or replaced. To rejoin, {rejoin}"
             ),
             Self::SecondCluster { older } => format!(
                 "this node bootstrapped a second cluster: the older cluster {older:032x} lists it as a member, so its data directory \
@@ -83,18 +111,9 @@ impl Fence {
 
 impl Replica {
     pub(in crate::replica) fn fence(&mut self, now: u64, fence: Fence) {
-        if self.halted.is_some() {
-            return;
+        if self.halted.is_none() {
+            self.halt(now, fence.record(&self.node.store));
         }
-        let store = &self.node.store;
-        let (reason, payload) = (
-            fence.explain(store, self.node.id),
-            fence.encode(store.incarnation()),
-        );
-        if let Err(error) = SlotFile::create(store.directory(), FILE, &payload) {
-            log::error!(error:%; "cannot record that this node must stay stopped; do not restart it on this data directory");
-        }
-        self.halt(now, reason);
     }
 }
 

@@ -281,7 +281,10 @@ impl Replica {
                     }
                 }
             }
-            HistoryBody::Check(_) | HistoryBody::Report { .. } => {}
+            HistoryBody::Mismatch if self.raft.is_leader() && term == self.raft.term() => {
+                self.objected(now, from, matched)
+            }
+            HistoryBody::Check(_) | HistoryBody::Report { .. } | HistoryBody::Mismatch => {}
         }
     }
 }

@@ -2,4 +2,6 @@
 
 pub(super) mod fence;
 pub(super) mod history;
+pub(super) mod probation;
+pub(super) mod states;
 pub(super) mod terms;

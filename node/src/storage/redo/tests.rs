@@ -197,6 +197,7 @@ impl Model {
             page_size: PAGE,
             pages: staged.collect(),
             user: None,
+            transition: None,
         };
         let (name, index) = (NAMES[database], self.index + 1);
         let reach = self.reach.back_to(self.term, index);
@@ -355,6 +356,7 @@ impl Model {
             .unwrap();
         }
         store.mark.install(claimed, newest).unwrap();
+        store.adopt_files().unwrap();
         store.log.reset(claimed, 1).unwrap();
         let entries = self.store().log.read(claimed + 1, u64::MAX, usize::MAX);
         store.log.append(&entries.unwrap()).unwrap();
@@ -553,6 +555,7 @@ fn a_delta_without_its_base_is_an_error() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     store.mark.install(5, 5).unwrap();
+    store.adopt_files().unwrap();
     store.log.reset(5, 1).unwrap();
     store.log.append(&entries).unwrap();
     let error = store.redo(model.index).unwrap_err();

@@ -46,6 +46,10 @@ pub(super) struct Identity {
 }
 
 impl Identity {
+    pub(super) fn id(&self) -> u64 {
+        self.id.unwrap_or(DEFAULT_ID)
+    }
+
     pub(super) fn directory(&self) -> &Path {
         self.data_dir
             .as_deref()
@@ -90,8 +94,7 @@ impl Identity {
     }
 
     pub(super) fn builder(&self) -> NodeBuilder {
-        let id = self.id.unwrap_or(DEFAULT_ID);
-        let builder = Node::builder(id, self.address(), self.directory().to_owned());
+        let builder = Node::builder(self.id(), self.address(), self.directory().to_owned());
         let builder = builder.join(self.join.clone());
         match self.bootstrap || self.is_single_node() {
             _ if self.non_voter => builder.non_voter(),

@@ -298,16 +298,19 @@ fn verify_directory(args: &VerifyArgs) -> ExitCode {
     let out = &mut io::stdout().lock();
     let mut written = Ok(());
     let mut list = Vec::new();
-    let report = |damage: Damage| match args.format {
+    let mut is_inconsistent = false;
+    let mut report = |damage: Damage| match args.format {
         // Print each finding immediately, so that a badly corrupted directory does not use unbounded memory.
         ReportFormat::Table if written.is_ok() => written = writeln!(out, "{damage}"),
         ReportFormat::Table => {}
         ReportFormat::Json => list.push(json!(damage.to_string())),
     };
-    let verified = args
-        .key
-        .unlock(&args.directory)
-        .and_then(|it| it.verify(report));
+    let verified = args.key.unlock(&args.directory).and_then(|it| {
+        it.verify(|damage| {
+            is_inconsistent |= matches!(damage, Damage::Inconsistent(_));
+            report(damage);
+        })
+    });
     let verified = match verified {
         Ok(verified) => verified,
         Err(error) => {
@@ -316,7 +319,7 @@ fn verify_directory(args: &VerifyArgs) -> ExitCode {
         }
     };
     let written = written.and_then(|()| match args.format {
-        ReportFormat::Table => summarise(&verified, out),
+        ReportFormat::Table => summarise(&verified, is_inconsistent, out),
         ReportFormat::Json => {
             let whole = json!({
                 "records": verified.records,
@@ -334,7 +337,7 @@ fn verify_directory(args: &VerifyArgs) -> ExitCode {
     exit_after_output("verify", written.and_then(|()| out.flush()), status)
 }
 
-fn summarise(verified: &Verified, out: &mut dyn Write) -> io::Result<()> {
+fn summarise(verified: &Verified, is_inconsistent: bool, out: &mut dyn Write) -> io::Result<()> {
     let files = &verified.files;
     writeln!(
         out,
@@ -365,7 +368,12 @@ fn summarise(verified: &Verified, out: &mut dyn Write) -> io::Result<()> {
             files.unsettled_pages
         )?;
     }
-    if verified.damaged > 0 {
+    if is_inconsistent {
+        writeln!(
+            out,
+            "The node refuses to start on these files. Put the right file back, or replace the node; see docs/troubleshooting.md."
+        )?;
+    } else if verified.damaged > 0 {
         writeln!(
             out,
             "When the node starts, it repairs damaged data from other nodes that have a copy; see \

@@ -24,8 +24,8 @@ Examples:
   ferrolite serve --id 4 --address 10.0.0.4:9001 --data-dir /var/lib/ferrolite --join 10.0.0.2:9001
   ferrolite serve --id 5 --address 10.0.0.5:9001 --data-dir /var/lib/ferrolite --join 10.0.0.2:9001
 
-Use this command only after a permanent loss of quorum: writes that only the lost nodes held are lost. The node \
-must be stopped. If several nodes survive, recover the one with the most recent log (highest term, then highest \
+Use this command after a permanent loss of quorum, or to make an independent cluster from a copy of a data directory. \
+Writes that only other nodes held are lost. The node must be stopped. If several nodes survive, recover the one with the most recent log (highest term, then highest \
 index), and empty the data directories of the others before they join.
 
 The printed commands include the TLS and backup options with which the node last ran.
@@ -47,6 +47,9 @@ pub(crate) struct RecoverArgs {
     /// Prepare the directory so that every voter can start on a copy of it
     #[arg(long)]
     copies: bool,
+    /// Continue with the database files as they are, although a file is missing, older or from elsewhere
+    #[arg(long)]
+    accept_files: bool,
     #[command(flatten)]
     key: KeyArgs,
     /// Do not ask for confirmation
@@ -106,7 +109,7 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
         )));
     };
     let (_, address) = others.remove(at);
-    if !args.yes && !confirmed(&args.directory, id)? {
+    if !prepare(args, &data, id)? {
         return Ok(false);
     }
     let new = data.found_anew(&address)?;
@@ -139,6 +142,15 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
     Ok(true)
 }
 
+/// Asks for confirmation, and then accepts the files if that is requested. Returns whether to continue.
+fn prepare(args: &RecoverArgs, data: &DataDirectory, id: u64) -> Result<bool, Error> {
+    let is_confirmed = args.yes || confirmed(&args.directory, id)?;
+    if is_confirmed && args.accept_files {
+        data.accept_files()?;
+    }
+    Ok(is_confirmed)
+}
+
 /// Reconfigures the directory of node `id` so that these voters can start on copies of it.
 fn leave(
     args: &RecoverArgs,
@@ -147,7 +159,7 @@ fn leave(
     voters: &[(u64, String)],
     kept: &Kept,
 ) -> Result<bool, Error> {
-    if !args.yes && !confirmed(&args.directory, id)? {
+    if !prepare(args, data, id)? {
         return Ok(false);
     }
     let member = |(id, address): &(u64, String)| Member {
