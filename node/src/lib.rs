@@ -151,9 +151,6 @@ mod embedded;
 
 mod node;
 
-#[cfg(feature = "encryption")]
-pub mod encryption;
-
 pub mod functions;
 
 #[cfg(feature = "simulation")]
@@ -175,6 +172,8 @@ pub use log_queue::LogQueue;
 pub use metrics::warnings::WarningRecorder;
 pub use node::{Listener, Node, NodeBuilder};
 pub use options::{ChangePositions, Options};
+#[cfg(feature = "encryption")]
+pub use storage::encryption;
 pub use storage::{inspection, recovery};
 pub use sys::descriptors::raise_descriptor_limit;
 

@@ -9,6 +9,8 @@ use parking_lot::Mutex;
 
 /// Maximum number of items that are processed concurrently.
 pub(crate) const MAX_THREADS: usize = 16;
+/// `ulimit -d` and `-v` count the whole stack of each thread.
+const STACK_BYTES: usize = 256 << 10;
 
 /// Applies `work` to every item on up to `threads` threads, the caller's included. Returns the results in the order of the items.
 pub(crate) fn map<T: Send, R: Send>(
@@ -26,7 +28,9 @@ pub(crate) fn map<T: Send, R: Send>(
     let mut results = scope(|scope| {
         // If a thread cannot be started, the others do its share.
         let spawn = |_| {
-            let builder = Builder::new().name("ferrolite-sync".to_owned());
+            let builder = Builder::new()
+                .name("ferrolite-sync".to_owned())
+                .stack_size(STACK_BYTES);
             builder.spawn_scoped(scope, drain).ok()
         };
         let helpers: Vec<_> = (0..helpers).filter_map(spawn).collect();

@@ -24,6 +24,8 @@ pub(crate) struct BodyBudget {
 pub(crate) struct Reservation {
     budget: BodyBudget,
     permit: OwnedSemaphorePermit,
+    /// The place of a large body in the node's queue.
+    pub(crate) turn: Option<ferrolite_memory::Turn>,
 }
 
 impl BodyBudget {
@@ -59,6 +61,7 @@ impl BodyBudget {
             return Ok(Reservation {
                 budget: self.clone(),
                 permit: self.take(0)?,
+                turn: None,
             });
         }
         Err(self.too_large())

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use ferrolite_memory::Account;
+use ferrolite_memory::{Account, Turn};
 use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
@@ -39,6 +39,12 @@ pub(crate) struct BufferedBody {
     pub(crate) bytes: Bytes,
     /// Must be kept as long as any data from the body is in memory.
     pub(crate) held: Arc<Reservation>,
+}
+
+/// Whether a body continues a Hrana stream. It does not queue, because the queued requests may be waiting for its transaction.
+fn has_baton(body: &[u8]) -> bool {
+    let mut bytes = body.iter().filter(|it| !it.is_ascii_whitespace());
+    br#"{"baton":""#.iter().all(|it| bytes.next() == Some(it))
 }
 
 impl Upload {
@@ -130,6 +136,20 @@ impl Upload {
         let mut buffer = Buffer::new(Footprint::of_request(account, 0));
         while let Some(chunk) = self.next().await? {
             let received = buffer.data.len() + chunk.len();
+            if held.turn.is_none() {
+                held.turn = Turn::take(account, announced.max(received) as u64);
+                let start = if buffer.data.is_empty() {
+                    &*chunk
+                } else {
+                    &buffer.data
+                };
+                if let Some(turn) = held.turn.as_ref().filter(|_| !has_baton(start)) {
+                    while !turn.is_due(std::time::Instant::now()) {
+                        Box::pin(tokio::time::sleep(Turn::POLL_INTERVAL)).await;
+                        self.deadline = Instant::now() + self.timeout;
+                    }
+                }
+            }
             held.grow_to(received)?;
             // Announcing a length costs the client nothing, so it counts only once a quarter has arrived.
             let expected = if received >= announced / 4 {

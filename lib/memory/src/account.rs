@@ -1,10 +1,11 @@
 //! The books of a node, and the admission of charges.
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::{Cause, Charge, Exhausted, Purpose};
+use crate::turn::Queue;
+use crate::{Cause, Charge, Exhausted, Purpose, shortage};
 
 const MAX_RESERVE_BYTES: u64 = 1 << 30;
 /// A smaller charge may use half of the reserve.
@@ -35,12 +36,15 @@ struct Books {
     charged_bytes: AtomicU64,
     by_purpose: [AtomicU64; Purpose::ALL.len()],
     refusals: AtomicU64,
+    queue: Mutex<Queue>,
     process: Arc<Process>,
 }
 
 /// What the accounts of all nodes in a process share.
 struct Process {
     gauge: Box<dyn Fn() -> Option<Headroom> + Send + Sync>,
+    /// The limit at the last measurement.
+    limit_bytes: AtomicU64,
     /// Memory that charges are about to allocate, and that no measurement shows yet.
     promised_bytes: AtomicU64,
     /// A charge counts on the memory that the allocator retains, so no other may.
@@ -97,10 +101,11 @@ impl Account {
         let limit_bytes = gauge().map_or(u64::MAX, |now| now.total_bytes);
         let process = Process {
             gauge: Box::new(gauge),
+            limit_bytes: AtomicU64::new(limit_bytes),
             promised_bytes: AtomicU64::new(0),
             is_retained_claimed: AtomicBool::new(false),
         };
-        Self::open(Arc::new(process), limit_bytes, 0)
+        Self::open(Arc::new(process), u64::MAX, 0)
     }
 
     /// Creates another account in the same process. `fixed_bytes` of its limit are used without charges.
@@ -116,6 +121,7 @@ impl Account {
             charged_bytes: AtomicU64::new(0),
             by_purpose: Default::default(),
             refusals: AtomicU64::new(0),
+            queue: Mutex::default(),
             process,
         }))
     }
@@ -137,10 +143,12 @@ impl Account {
         Ok(charge)
     }
 
-    /// The limit, or `u64::MAX` if there is none.
+    /// The limit, or `u64::MAX` if there is none. It follows the limit of the process where that is lower.
     #[must_use]
     pub fn limit_bytes(&self) -> u64 {
-        self.0.limit_bytes
+        self.0
+            .limit_bytes
+            .min(self.0.process.limit_bytes.load(Relaxed))
     }
 
     /// The sum of all charges. It neither allocates nor locks.
@@ -164,7 +172,27 @@ impl Account {
     /// Measures the process, if the account has a gauge.
     #[must_use]
     pub fn headroom(&self) -> Option<Headroom> {
-        (self.0.process.gauge)()
+        let now = (self.0.process.gauge)()?;
+        self.0.process.limit_bytes.store(now.total_bytes, Relaxed);
+        Some(now)
+    }
+
+    /// Whether half of the limit is neither charged nor used by the process.
+    #[must_use]
+    pub fn is_half_free(&self) -> bool {
+        self.has_free(self.limit_bytes() / 2)
+    }
+
+    /// Whether this much is neither charged nor used by the process.
+    pub(crate) fn has_free(&self, bytes: u64) -> bool {
+        let promised = self.0.process.promised_bytes.load(Relaxed);
+        let has_room = |now: Headroom| now.available_bytes.saturating_sub(promised) > bytes;
+        self.headroom().is_none_or(has_room)
+            && self.limit_bytes().saturating_sub(self.charged_bytes()) > bytes
+    }
+
+    pub(crate) fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.0.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn counter(&self, purpose: Purpose) -> Option<&AtomicU64> {
@@ -206,13 +234,37 @@ impl Account {
         purpose: Purpose,
         old: Entry,
         new: Entry,
+        mut now: Option<Headroom>,
+    ) -> Result<(), Exhausted> {
+        // Clients keep such memory for as long as they like, and it is charged under locks.
+        let may_wait = !matches!(purpose, Purpose::Connections | Purpose::Prepared);
+        loop {
+            let limit_bytes = self.limit_bytes();
+            let Err(refusal) = self.try_admit(purpose, old, new, now) else {
+                return Ok(());
+            };
+            let has_waited = may_wait && refusal.cause == Cause::InUse && shortage::should_retry();
+            now = self.headroom();
+            if !has_waited && self.limit_bytes() <= limit_bytes {
+                self.0.refusals.fetch_add(1, Relaxed);
+                return Err(refusal);
+            }
+        }
+    }
+
+    fn try_admit(
+        &self,
+        purpose: Purpose,
+        old: Entry,
+        new: Entry,
         now: Option<Headroom>,
     ) -> Result<(), Exhausted> {
-        let limit_bytes = self.0.limit_bytes;
+        let refuse = |cause, limit_bytes| Exhausted { cause, limit_bytes };
+        let limit_bytes = self.limit_bytes();
         let room = limit_bytes.saturating_sub(self.0.fixed_bytes + new.reserve(limit_bytes));
         // Checked before booking, so that a hopeless charge never makes a concurrent one fail.
         if new.total() > room.min(u64::MAX >> 16) {
-            return Err(self.refuse(Cause::TooLarge, limit_bytes));
+            return Err(refuse(Cause::TooLarge, limit_bytes));
         }
         let [charged, of_purpose, promised] = self.book(purpose, old, new);
         let before = charged.wrapping_sub(new.total()).wrapping_add(old.total());
@@ -220,23 +272,31 @@ impl Account {
             new.total() >= MEASURED_BYTES || charged / MEASURED_BYTES > before / MEASURED_BYTES;
         let now = now.or_else(|| is_measured.then(|| self.headroom())?);
         let is_short = |now: &Headroom| {
-            now.available_bytes < promised.saturating_add(new.reserve(now.total_bytes))
+            let least = Entry::default().reserve(now.total_bytes);
+            let reserve = new
+                .reserve(now.total_bytes)
+                .saturating_sub(shortage::credit_bytes());
+            let needed = match (purpose, new.total()) {
+                // Clients must be able to join the queue while a statement takes all that it may.
+                (
+                    Purpose::Connections | Purpose::Requests | Purpose::Prepared,
+                    ..MEASURED_BYTES,
+                ) => least / 2,
+                (Purpose::Requests, ..SMALL_BYTES) => promised.saturating_add(least / 2),
+                _ => promised.saturating_add(reserve.max(least)),
+            };
+            now.available_bytes < needed
         };
         let refusal = if of_purpose > purpose.share_of(limit_bytes) {
-            self.refuse(Cause::Share(purpose), limit_bytes)
+            refuse(Cause::Share(purpose), limit_bytes)
         } else if charged > room {
-            self.refuse(Cause::InUse, limit_bytes)
+            refuse(Cause::InUse, limit_bytes)
         } else if let Some(now) = now.filter(is_short) {
-            self.refuse(Cause::InUse, now.total_bytes)
+            refuse(Cause::InUse, now.total_bytes)
         } else {
             return Ok(());
         };
         self.book(purpose, new, old);
         Err(refusal)
-    }
-
-    fn refuse(&self, cause: Cause, limit_bytes: u64) -> Exhausted {
-        self.0.refusals.fetch_add(1, Relaxed);
-        Exhausted { cause, limit_bytes }
     }
 }

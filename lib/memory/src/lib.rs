@@ -26,18 +26,27 @@
 //!   the allocator retains, and an application that embeds the node. [`Charge::grow_to_reusing`] can use retained memory.
 //!
 //! The reserve is a quarter of the limit, at most 1 GiB. Small charges may use most of it, so that large requests never
-//! stop a node from serving ordinary ones. Nothing waits for memory, so charges cannot deadlock.
+//! stop a node from serving ordinary ones.
+//!
+//! # Waiting
+//!
+//! The account itself never waits. A large request takes a [`Turn`] before it is read, and a thread that may block
+//! decides in [`on_shortage`] how long its charges wait.
 
 mod account;
 mod charge;
 mod error;
 mod purpose;
 mod retained;
+mod shortage;
+mod turn;
 
 pub use account::{Account, Headroom};
 pub use charge::Charge;
 pub use error::{Cause, Exhausted};
 pub use purpose::Purpose;
+pub use shortage::{Remedy, on_shortage};
+pub use turn::Turn;
 
 #[cfg(test)]
 mod tests;

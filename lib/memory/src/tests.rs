@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
 use crate::Purpose::{Prepared, Requests, Responses};
-use crate::{Account, Cause, Headroom, Purpose};
+use crate::{Account, Cause, Headroom, Purpose, Remedy, Turn, on_shortage};
 
 const MIB: usize = 1 << 20;
 
@@ -154,4 +155,60 @@ fn retained_memory_replaces_neither_the_reserve_nor_the_limit() {
     used.store(192, Relaxed);
     assert!(!reuses(&account.with_limit(64 << 20, 0)));
     assert!(reuses(&account));
+}
+
+#[test]
+fn a_charge_waits_for_memory_in_use_but_not_for_too_much() {
+    let account = Account::new(256 << 20);
+    let mut held = account.reserve(Requests, 100 * MIB).ok();
+    let release = move || held.take().map(|_| Remedy::Retry).unwrap();
+    let causes = on_shortage(release, || {
+        [100, 200].map(|mib| cause(&account, Requests, mib * MIB))
+    });
+    assert_eq!(
+        (causes, account.refusals()),
+        ([None, Some(Cause::TooLarge)], 1)
+    );
+}
+
+#[test]
+fn a_credit_leaves_a_quarter_of_the_reserve_and_ends_with_its_work() {
+    let (account, used) = measured();
+    used.store(200, Relaxed);
+    let fits = |mib| cause(&account, Requests, mib * MIB).is_none();
+    let mut credit = Some(Remedy::Credit(u64::MAX));
+    let once = move || credit.take().unwrap_or(Remedy::Refuse);
+    assert_eq!(on_shortage(once, || [40, 41].map(fits)), [true, false]);
+    assert!(!fits(40));
+}
+
+#[test]
+fn the_limit_follows_that_of_the_process() {
+    let limit = Arc::new(AtomicU64::new(128 << 20));
+    let seen = Arc::clone(&limit);
+    let account = Account::of_process(move || {
+        Some(Headroom {
+            available_bytes: seen.load(Relaxed),
+            total_bytes: seen.load(Relaxed),
+        })
+    });
+    for (mib, fits) in [(128, false), (512, true), (64, false)] {
+        limit.store(mib << 20, Relaxed);
+        assert_eq!(cause(&account, Requests, 200 * MIB).is_none(), fits);
+        assert_eq!(account.limit_bytes(), mib << 20);
+    }
+}
+
+#[test]
+fn large_requests_take_turns_and_pass_a_stalled_one() {
+    let ((account, used), now) = (measured(), Instant::now());
+    let after = |seconds| now + Duration::from_secs(seconds);
+    assert!(Turn::take(&account, 1000).is_none());
+    let [a, b, c, d, e] = [20, 4, 4, 8, 8].map(|mib| Turn::take(&account, mib << 20).unwrap());
+    assert_eq!([&a, &b].map(|it| it.is_due(now)), [true, false]);
+    drop(a);
+    assert_eq!([&b, &c, &d].map(|it| it.is_due(now)), [true, true, false]);
+    assert_eq!([&d, &e].map(|it| it.is_due(after(1))), [true, false]);
+    used.store(200, Relaxed);
+    assert_eq!([10, 11].map(|it| e.is_due(after(it))), [false, true]);
 }

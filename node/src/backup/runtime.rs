@@ -29,11 +29,14 @@ pub(crate) fn start(
     let built = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .max_blocking_threads(1)
+        .thread_keep_alive(std::time::Duration::MAX)
         .thread_name("ferrolite-backup")
         .enable_all()
         .build()
         .map_err(|error| Error::io("starting the backup threads", error))?;
     let runtime = runtime.insert(built);
+    // Under load, the system might refuse this thread.
+    runtime.spawn_blocking(|| ());
     let _inside = runtime.enter();
     let shipper = Shipper::new(handle.clone(), config.clone(), config.open()?);
     let progress = shipper.progress();

@@ -1,6 +1,5 @@
 //! A node's memory account and the limits of its statements, derived from what is available to this process.
 
-use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
 
 use ferrolite_memory::Account;
@@ -9,6 +8,7 @@ use parking_lot::Mutex;
 
 use crate::options::{CACHE_BYTES, Options};
 use crate::scheduling::prepared_memory::PreparedMemory;
+use crate::scheduling::threads::sql_stack_bytes;
 use crate::sys::memory::{Machine, mapping_limit};
 use crate::thresholds::{MAX_INLINE_TIME, Thresholds};
 
@@ -19,9 +19,6 @@ const MIN_STATEMENT_BYTES: u64 = 96 << 20;
 const HASH_FRACTION: u64 = 32;
 /// A sort of a whole table needs up to twice the size of the database.
 const TEMPORARY_PER_DATABASE_BYTE: u64 = 4;
-
-/// The engine recurses for each level of a statement, which needs up to 5 MiB, and for each level of a cascade.
-const STACK_BYTES: RangeInclusive<u64> = 16 << 20..=64 << 20;
 
 /// The resources of this process. All its nodes share them, and the last one to close releases their descriptor.
 fn resources() -> Arc<Resources> {
@@ -39,12 +36,6 @@ fn resources() -> Arc<Resources> {
 #[must_use]
 pub fn memory_limit() -> Option<u64> {
     Some(resources().host().memory()?.total_bytes)
-}
-
-/// The stack of a thread that runs SQL. Only the used part takes memory, but `ulimit -d` and `-v` count all of it.
-pub(crate) fn sql_stack_bytes() -> usize {
-    let share = mapping_limit().unwrap_or(u64::MAX) / 128;
-    usize::try_from(share.clamp(*STACK_BYTES.start(), *STACK_BYTES.end())).unwrap_or(usize::MAX)
 }
 
 /// How a node uses its memory.
@@ -69,8 +60,14 @@ impl MemoryPlan {
         });
         let whole = (process.as_ref()).map_or_else(Account::default, |it| it.account().clone());
         let limit_bytes = chosen_bytes.min(whole.limit_bytes());
+        // Stacks take up to half of such a limit.
+        let mapped_bytes = mapping_limit()
+            .filter(|_| on_this_machine)
+            .unwrap_or(u64::MAX);
         let cache_bytes = match options.cache_bytes {
-            CACHE_BYTES if !options.is_cache_exact => CACHE_BYTES.min(limit_bytes / 8),
+            CACHE_BYTES if !options.is_cache_exact => {
+                CACHE_BYTES.min(limit_bytes / 8).min(mapped_bytes / 16)
+            }
             chosen => chosen,
         };
         // The cache has no charge, and a measurement of the process covers it only under the process's own limit.
@@ -78,7 +75,7 @@ impl MemoryPlan {
             true => cache_bytes.min(limit_bytes / 2),
             false => 0,
         };
-        let account = whole.with_limit(limit_bytes, fixed_bytes);
+        let account = whole.with_limit(chosen_bytes, fixed_bytes);
         let mut statement_limits = limits_for(options, limit_bytes);
         if let Some(process) = &process {
             statement_limits.resources = Some(process.with_account(account.clone()));

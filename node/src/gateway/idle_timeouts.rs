@@ -47,7 +47,8 @@ impl Connection {
     }
 
     async fn next_in_time(&mut self, inbox: &mut Inbox) -> Option<Received> {
-        if !self.blocks_others() {
+        inbox.blocks_others = self.blocks_others();
+        if !inbox.blocks_others {
             return self.next_of_idle(inbox).await;
         }
         if self

@@ -17,7 +17,7 @@ use std::future::pending;
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use ferrolite_memory::Account;
+use ferrolite_memory::{Account, Turn};
 use ferrolite_socket::Transport;
 use ferrolite_sql::BorrowedThread;
 use ferrolite_wire::{ErrorCode, Header, Progress, Request, take_message};
@@ -50,6 +50,8 @@ enum Framed {
     Whole(Received),
     /// The next read needs this much space.
     Partial(usize),
+    /// The message stays in the socket until it is its turn.
+    Queued,
 }
 
 /// See the [module](self).
@@ -58,6 +60,10 @@ pub(super) struct Inbox {
     /// Bytes that do not form a complete message yet.
     buffer: BytesMut,
     arriving: Option<Box<Arriving>>,
+    /// The turn of the next message, if that is large.
+    turn: Option<Turn>,
+    /// The queued requests may be waiting for this client, so its own do not queue.
+    pub(super) blocks_others: bool,
     account: Account,
     limit_bytes: u64,
     is_admitted: bool,
@@ -82,6 +88,8 @@ impl Inbox {
             socket,
             buffer: received,
             arriving: None,
+            turn: None,
+            blocks_others: false,
             account,
             limit_bytes,
             is_admitted: false,
@@ -176,6 +184,11 @@ impl Inbox {
                     return Ok(());
                 }
                 Framed::Partial(reserve_bytes) => reserve_bytes,
+                Framed::Queued => {
+                    self.heartbeats.note_progress();
+                    Box::pin(tokio::time::sleep(Turn::POLL_INTERVAL)).await;
+                    continue;
+                }
             };
             if !self.buffer.is_empty() || self.arriving.is_some() {
                 self.heartbeats.note_progress();
@@ -213,6 +226,13 @@ impl Inbox {
         if let Some(header) = header.filter(|it| charged.contains(&it.body_len_bytes())) {
             if is_ahead {
                 self.check_read_ahead(header)?;
+            }
+            if self.turn.is_none() {
+                self.turn = Turn::take(&self.account, header.body_len_bytes());
+            }
+            let is_due = |turn: &Turn| turn.is_due(std::time::Instant::now());
+            if !self.blocks_others && !self.turn.as_ref().is_none_or(is_due) {
+                return Ok(Framed::Queued);
             }
             self.buffer.advance(Header::LEN_BYTES);
             let arriving = Box::new(Arriving::new(header, &self.account));
@@ -261,7 +281,7 @@ impl Inbox {
             // An idle connection must not keep the large buffer.
             self.buffer = BytesMut::from(&*self.buffer);
         }
-        Ok(Framed::Whole(arriving.finish()))
+        Ok(Framed::Whole(arriving.finish(self.turn.take())))
     }
 }
 

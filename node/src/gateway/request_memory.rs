@@ -1,5 +1,7 @@
 //! The memory of a request, from its first byte until it is answered.
 //!
+//! A large message waits for its [`Turn`].
+//!
 //! A message is charged as it arrives, and its decoded form before it is built. The charge also covers parameters that wait
 //! for a group commit, because the request lasts until they have run. A message that does not fit is read and discarded,
 //! so the connection stays usable.
@@ -7,7 +9,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use ferrolite_memory::{Account, Charge, Exhausted, Purpose};
+use ferrolite_memory::{Account, Charge, Exhausted, Purpose, Turn};
 use ferrolite_wire::{ErrorCode, Header, Request, Value, decode_request, decoded_request_bytes};
 use tokio::time::Instant;
 
@@ -28,13 +30,16 @@ pub(super) struct Message {
     pub(super) header: Header,
     pub(super) body: Bytes,
     /// `None` for a small message.
-    pub(super) charge: Option<Charge>,
+    pub(super) charge: Option<Held>,
 }
+
+/// What a large request holds until it has been executed.
+pub(super) type Held = (Charge, Option<Turn>);
 
 impl Message {
     /// Returns the request, and the charge to keep until it has been executed.
-    pub(super) fn decode(self) -> Result<(Request, Option<Charge>), Failure> {
-        let Some(mut charge) = self.charge else {
+    pub(super) fn decode(self) -> Result<(Request, Option<Held>), Failure> {
+        let Some((mut charge, turn)) = self.charge else {
             return Ok((decode_request(self.header, self.body)?, None));
         };
         let body_bytes = self.body.len();
@@ -43,7 +48,7 @@ impl Message {
         let bytes = execution_bytes(&request, body_bytes);
         charge.grow_to(bytes)?;
         charge.settle(bytes);
-        Ok((request, Some(charge)))
+        Ok((request, Some((charge, turn))))
     }
 }
 
@@ -142,13 +147,13 @@ impl Arriving {
     }
 
     /// Returns the complete message, or the reason why it was discarded.
-    pub(super) fn finish(self) -> Result<Message, Failure> {
+    pub(super) fn finish(self, turn: Option<Turn>) -> Result<Message, Failure> {
         let (body, mut charge) = self.content?;
         charge.settle(body.len());
         Ok(Message {
             header: self.header,
             body: body.into(),
-            charge: Some(charge),
+            charge: Some((charge, turn)),
         })
     }
 }

@@ -87,6 +87,8 @@ struct Pool {
     max_started: usize,
     jobs: Arc<Jobs>,
     progress: AtomicU64,
+    /// How often its statements have paused for memory.
+    shortages: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -147,6 +149,7 @@ impl WorkerPermits {
                 max_started,
                 jobs: Arc::clone(&jobs),
                 progress: AtomicU64::new(0),
+                shortages: AtomicU64::new(0),
             })
         };
         Self {
@@ -238,6 +241,15 @@ impl WorkerPermits {
                 return permit;
             }
             pool.grant_permits();
+        }
+    }
+
+    /// Sleeps for the timeout of a write lock. It begins again if the holder of such a lock has waited for memory meanwhile.
+    pub(crate) async fn lock_timeout(&self, timeout: Duration) {
+        let shortages = || Some(self.writing.shortages.load(Ordering::Relaxed));
+        let mut seen = None;
+        while std::mem::replace(&mut seen, shortages()) != seen {
+            tokio::time::sleep(timeout).await;
         }
     }
 
@@ -343,6 +355,10 @@ impl Permit {
         let mut state = self.pool.state.lock();
         state.arriving -= 1;
         state.running += 1;
+    }
+
+    pub(super) fn note_shortage(&self) {
+        self.pool.shortages.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Temporarily releases the permit.

@@ -291,8 +291,16 @@ impl ClientDatabase {
             return Err(Failure::engine_failed());
         };
         let database = Arc::clone(&session.database);
-        let job = self.handle.workers.run(move || {
-            let outcome = work(&mut session);
+        let (interrupts, live) = (Arc::clone(&self.interrupts), Arc::clone(&database));
+        let interrupted = move || interrupts.pending() || live.sql.is_closed();
+        let (workers, places) = (self.handle.workers, Arc::clone(&self.handle.places));
+        let job = workers.run(move || {
+            let outcome = match workers.may_wait() {
+                true => {
+                    Arc::clone(&session.working).run(&places, interrupted, || work(&mut session))
+                }
+                false => work(&mut session),
+            };
             (session, outcome)
         });
         match job.await {

@@ -48,7 +48,8 @@ use super::text::Text;
 use crate::databases::follower_reads::Attached;
 use crate::databases::live::{LiveDatabase, Opening};
 use crate::replica::handle::Handle;
-use crate::scheduling::permits::{Permit, Working};
+use crate::scheduling::permits::Permit;
+use crate::scheduling::working::Working;
 use crate::thresholds::{LIGHT_TIME, MAX_INLINE_TIME, Thresholds};
 
 /// New writes wait while more uncommitted bytes than this are in flight.
@@ -125,6 +126,8 @@ pub(crate) struct Grants {
     pub(super) observer: Option<Arc<crate::metrics::Client>>,
     /// The point at which a merge of a full-text index continues.
     pub(super) slice: Option<Slice>,
+    /// The statement has been restarted too often for lack of memory.
+    pub(super) is_last_attempt: bool,
 }
 
 /// Why a statement was not compiled.
@@ -269,7 +272,7 @@ impl ClientSession {
 
     /// The mode in which a statement is tried first.
     pub(super) fn mode(&self, text: &Text, params: &Params) -> ExecutionMode {
-        if params.is_large() {
+        if params.is_large() || !self.handle.places.is_inline_allowed() {
             return ExecutionMode::Blocking;
         }
         let known = self.statements.get(text);
@@ -298,6 +301,7 @@ impl ClientSession {
             || self.attached.is_some()
             || self.refuses_writes
             || self.has_own_functions
+            || !self.handle.places.is_inline_allowed()
         {
             return None;
         }
@@ -391,6 +395,12 @@ impl ClientSession {
         let mut cached = match self.statement(text, mode)? {
             Ok(cached) => cached,
             Err(Error::AllowanceExceeded) => return Err(Blocked::ExceedsInlineBudget),
+            Err(error)
+                if !grants.is_last_attempt
+                    && let Some(restart) = self.restart_after(&error, mode) =>
+            {
+                return Err(restart);
+            }
             Err(error) => return Ok(self.ended(Err(error), text.start(), mode, false)),
         };
         let table = &self.handle.store.counters.statements;
@@ -406,25 +416,49 @@ impl ClientSession {
         };
         self.sql
             .enlarge_cache(self.streak.is_sole() && !is_large_write());
+        let effects = |sql: &Session| (sql.in_transaction(), sql.total_changes());
+        let (may_restart, before) = (!grants.is_last_attempt, effects(&self.sql));
+        if may_restart && mode == ExecutionMode::Blocking {
+            self.offer_to_give_way(&mut cached);
+        }
         let admitted = self.admit(&mut cached, grants, mode);
         let before_snapshot = self.before_snapshot();
-        let result = admitted.map(|permit| {
+        let mut result = admitted.map(|permit| {
             self.run_shared_or_own(&mut cached, mode, |session, cached| {
                 session.run(cached, params, permit, mode, work)
             })
         });
+        if let Ok(Err(error)) = &result
+            && may_restart
+            && let Some(restart) = self.restart_after(error, mode)
+            && !params.is_spent()
+            && self.sql.may_restart(&mut cached.statement)
+            && effects(&self.sql) == before
+        {
+            result = Err(restart);
+        }
         let next_slice = cached.statement.next_slice();
-        self.statements.put_back(text, cached);
-        match result {
-            Ok(result) => Ok(Ended {
-                next_slice,
-                ..self.conclude(result, offset, mode, control, before_snapshot)?
-            }),
+        let sheds = next_slice.is_none() && self.should_shed(&cached, result.as_ref().err());
+        match sheds {
+            true => self.shed(text, cached),
+            false => self.statements.put_back(text, cached),
+        }
+        let outcome = match result {
+            Ok(result) => self
+                .conclude(result, offset, mode, control, before_snapshot)
+                .map(|ended| Ended {
+                    next_slice,
+                    ..ended
+                }),
             Err(Blocked::SnapshotPassed) => {
                 Ok(self.ended(Err(Error::stale_snapshot()), offset, mode, false))
             }
             Err(blocked) => Err(blocked),
+        };
+        if sheds {
+            self.sql.release_cache();
         }
+        outcome
     }
 
     /// Whether a statement may run on an embedded client's thread, whose stack may be small: it is a compiled query
@@ -511,7 +545,12 @@ impl ClientSession {
         );
         let took = cached.statement.instructions().saturating_sub(before);
         let took = took.max(self.sql.last_instructions());
-        self.record_cost(cached, took, ended && self.is_light(mode, took, begun));
+        self.record_cost(
+            cached,
+            mode,
+            took,
+            ended && self.is_light(mode, took, begun),
+        );
         if params.is_large()
             || std::mem::take(&mut cached.had_large_rows)
             || self.sql.had_large_values() && cached.statement.next_slice().is_none()
@@ -548,11 +587,19 @@ impl ClientSession {
     }
 
     /// Records the cost of a statement.
-    fn record_cost(&mut self, cached: &mut CachedStatement, instructions: u64, light: bool) {
+    fn record_cost(
+        &mut self,
+        cached: &mut CachedStatement,
+        mode: ExecutionMode,
+        instructions: u64,
+        light: bool,
+    ) {
         let transaction = &mut self.transaction;
         transaction.instructions = transaction.instructions.saturating_add(instructions);
         if cached.cost == Cost::Unknown {
-            self.handle.places.learn(!light);
+            self.handle
+                .places
+                .learn(!light, mode == ExecutionMode::Inline);
         }
         cached.cost = if light { Cost::Light } else { Cost::Heavy };
     }
@@ -622,8 +669,8 @@ pub(super) fn reopen_if_schema_inconsistent(
     error: &Error,
     changes_schema: bool,
 ) {
-    // A schema change that fails on I/O leaves the session's cached schema partly updated.
-    let half_changed = changes_schema && error.is_io();
+    // A schema change that fails on the I/O of its database leaves the session's cached schema partly updated.
+    let half_changed = changes_schema && error.is_io() && !error.is_temporary_io();
     if database.sql.is_closed() {
         return;
     }

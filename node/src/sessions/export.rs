@@ -194,7 +194,7 @@ impl Export {
             index: _,
         } = self;
         let (parts, mut ready) = mpsc::channel(READY_PARTS);
-        let reading = run_blocking(move || read_all(&copy, page_size, ends_wal_mode, &parts));
+        let reading = read_all(copy, page_size, ends_wal_mode, parts);
         let (read, sent) = tokio::join!(reading, async {
             let mut sent = Ok(());
             while let Some(pages) = ready.recv().await {
@@ -258,40 +258,53 @@ pub(crate) fn read_whole(
     Ok(content)
 }
 
-/// Streams all pages of a snapshot.
-fn read_all(
+/// Streams all pages of a snapshot. It holds no thread while it waits for the client.
+async fn read_all(
+    mut copy: PageSnapshot,
+    page_size: u32,
+    ends_wal_mode: bool,
+    parts: mpsc::Sender<Pages>,
+) -> Result<Result<(), ferrolite_sql::Error>, Failure> {
+    let mut first = 1;
+    while first <= copy.pages() {
+        let read = move || (read_part(&copy, page_size, ends_wal_mode, first), copy);
+        let (read, returned) = run_blocking(read).await?;
+        let (pages, next) = read?;
+        if parts.send(pages).await.is_err() {
+            return Ok(Err(ferrolite_sql::Error::Interrupted));
+        }
+        (copy, first) = (returned, next);
+    }
+    Ok(Ok(()))
+}
+
+/// Reads the batch that begins with the page `first`. Also returns the number of the next page.
+fn read_part(
     copy: &PageSnapshot,
     page_size: u32,
     ends_wal_mode: bool,
-    parts: &mpsc::Sender<Pages>,
-) -> Result<(), ferrolite_sql::Error> {
+    first: u32,
+) -> Result<(Pages, u32), ferrolite_sql::Error> {
     let total = copy.pages();
     let bytes_per_page = usize::try_from(page_size).unwrap_or(1);
     let per_part = u32::try_from(PART_BYTES / bytes_per_page.max(1))
         .unwrap_or(1)
         .max(1);
-    let mut first = 1;
-    while first <= total {
-        let count = per_part.min(total - first + 1);
-        let mut content = BytesMut::zeroed(usize::try_from(count).unwrap_or(0) * bytes_per_page);
-        for (page_no, page) in (first..).zip(content.chunks_exact_mut(bytes_per_page)) {
-            copy.read(page_no, page)?;
-            if page_no == 1 && ends_wal_mode {
-                set_wal_mode(page, false);
-            }
+    let count = per_part.min(total - first + 1);
+    let mut content = BytesMut::zeroed(usize::try_from(count).unwrap_or(0) * bytes_per_page);
+    for (page_no, page) in (first..).zip(content.chunks_exact_mut(bytes_per_page)) {
+        copy.read(page_no, page)?;
+        if page_no == 1 && ends_wal_mode {
+            set_wal_mode(page, false);
         }
-        let pages = Pages {
-            first,
-            total,
-            has_more: first + count <= total,
-            content: content.freeze(),
-        };
-        if parts.blocking_send(pages).is_err() {
-            return Err(ferrolite_sql::Error::Interrupted);
-        }
-        first += count;
     }
-    Ok(())
+    let pages = Pages {
+        first,
+        total,
+        has_more: first + count <= total,
+        content: content.freeze(),
+    };
+    Ok((pages, first + count))
 }
 
 /// Runs `work` on a blocking thread.

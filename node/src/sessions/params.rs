@@ -38,6 +38,11 @@ impl Params {
         matches!(self, Self::Large(_))
     }
 
+    /// Whether the values have been moved into the engine.
+    pub(super) fn is_spent(&self) -> bool {
+        matches!(self, Self::Large(values) if values.lock().is_none())
+    }
+
     /// The memory that [`bind`](Self::bind) allocates.
     pub(super) fn copied_bytes(&self, last: bool) -> usize {
         let bytes = |values: &[Value], moves: bool| {

@@ -23,7 +23,7 @@ use super::result_set::ExecSummary;
 use super::statements::CachedStatement;
 use super::text::Original;
 use crate::environment::Workers;
-use crate::scheduling::permits::Working;
+use crate::scheduling::working::Working;
 
 /// Maximum number of parts, or pieces of a large message, that are queued for the client.
 const QUEUE_CAPACITY: usize = 4;
@@ -131,6 +131,7 @@ impl<F: RowFormat, R: Fn() -> CommitWait> Stream<F, R> {
     fn begin(&mut self) {
         // The first step has fixed the snapshot, so its dependencies are known now.
         if let Some(observed) = self.observed.take() {
+            self.working.with_job(|job| job.note_output());
             // If the receiver is gone, sending the part fails too.
             let _ = observed.send((self.release)());
         }

@@ -16,10 +16,15 @@ use super::params::Params;
 use super::text::Text;
 use crate::databases::live::LiveDatabase;
 use crate::metrics::Client;
-use crate::scheduling::permits::WorkerPermits;
+use crate::scheduling::permits::{Purpose, WorkerPermits};
 
 /// Delay before a statement is retried after a transient conflict, such as a checkpoint.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(2);
+/// How often a statement is restarted because others have taken its memory or its temporary space.
+const MAX_RESTARTS: u8 = 2;
+
+const UNREAD: &str = "database is locked: all threads for queries wait for clients that do not read their results; \
+                      read or close those results, and retry";
 
 /// The state of a statement across its attempts in one session.
 pub(super) struct Execution {
@@ -27,6 +32,7 @@ pub(super) struct Execution {
     pub(super) mode: ExecutionMode,
     pub(super) grants: Grants,
     slice: Option<Slice>,
+    restarts: u8,
     places: Arc<WorkerPermits>,
     database: Arc<LiveDatabase>,
     busy_timeout: Duration,
@@ -54,6 +60,7 @@ impl Execution {
             params,
             grants: Grants::default(),
             slice: None,
+            restarts: 0,
             places: Arc::clone(&database.handle.places),
             database: Arc::clone(&database.session()?.database),
             busy_timeout: effective_busy_timeout,
@@ -94,7 +101,7 @@ impl Execution {
             Blocked::NeedsWriteLock(lock_request) => {
                 let lock = tokio::select! {
                     biased;
-                    lock = wait_to(lock_request, &self.database, self.busy_timeout) => lock,
+                    lock = wait_to(lock_request, &self.database, self.places.lock_timeout(self.busy_timeout)) => lock,
                     () = interrupts.requested() => Err(Error::Interrupted.into()),
                 };
                 match lock {
@@ -104,11 +111,11 @@ impl Execution {
                     lock => self.grants.lock = Some(lock?),
                 }
             }
-            Blocked::NeedsPermit(purpose) => tokio::select! {
-                biased;
-                permit = self.places.enter(purpose) => self.grants.permit = Some(permit),
-                () = self.database.closed() => return Err(Failure::not_leader()),
-            },
+            Blocked::NeedsPermit(purpose) => self.queue(purpose, interrupts).await?,
+            Blocked::NeedsRoom(purpose) => {
+                self.restarts += 1;
+                self.queue(purpose, interrupts).await?;
+            }
             Blocked::Retry => pause_until(self.deadline).await?,
             Blocked::QuorumLag(bytes) => {
                 let paused = pause_until(self.deadline).await;
@@ -123,7 +130,21 @@ impl Execution {
             Blocked::Refused(failure) => return Err(failure),
         }
         self.grants.slice = self.slice;
+        self.grants.is_last_attempt = self.restarts >= MAX_RESTARTS;
         self.observe();
+        Ok(())
+    }
+
+    /// Waits for a permit. Only an attempt releases the write lock, so its holder cannot leave the queue.
+    async fn queue(&mut self, purpose: Purpose, interrupts: &Interrupts) -> Result<(), Failure> {
+        let reads = purpose == Purpose::Reading;
+        self.grants.permit = Some(tokio::select! {
+            biased;
+            permit = self.places.queue(purpose, self.restarts > 0) => permit,
+            () = self.database.closed() => return Err(Failure::not_leader()),
+            () = interrupts.requested(), if reads => return Err(Error::Interrupted.into()),
+            () = self.places.blocked_by_clients(), if reads => return Err(Failure::new(ErrorCode::BUSY, UNREAD)),
+        });
         Ok(())
     }
 }
@@ -156,13 +177,13 @@ pub(crate) async fn wait_for_write_lock(
     database: &LiveDatabase,
     timeout: Duration,
 ) -> Result<WriteLock, Failure> {
-    wait_to(LockRequest::Writes, database, timeout).await
+    wait_to(LockRequest::Writes, database, tokio::time::sleep(timeout)).await
 }
 
 async fn wait_to(
     lock_request: LockRequest,
     database: &LiveDatabase,
-    timeout: Duration,
+    timeout: impl Future<Output = ()>,
 ) -> Result<WriteLock, Failure> {
     let (granted, lock) = oneshot::channel();
     let _waiter = database.join(lock_request == LockRequest::Upgrades, move |lock| {
@@ -173,6 +194,6 @@ async fn wait_to(
         biased;
         lock = lock => lock.map_err(|_| Failure::not_leader()),
         () = database.closed() => Err(Failure::not_leader()),
-        () = tokio::time::sleep(timeout) => Err(Failure::from(Error::Busy)),
+        () = timeout => Err(Failure::from(Error::Busy)),
     }
 }

@@ -4,11 +4,17 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::time::{Duration, Instant};
 
 use ferrolite_sql::{Host, Memory};
+use parking_lot::Mutex;
 
+use super::cgroup::{Allowance, Cgroups};
 use super::fs::{FileExt, space};
+
+/// How often the cgroups are read. Their limits can change, and so can the memory of their other processes.
+const CGROUP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Whether this process gets transparent huge pages where it requests them.
 pub(crate) fn has_huge_pages() -> bool {
@@ -43,6 +49,9 @@ pub(crate) struct Machine {
     fault_bytes: u64,
     /// Limits of resident memory, of private mappings, and of the address space.
     limits: [u64; 3],
+    cgroups: Cgroups,
+    /// Their last allowance, and when to read them again.
+    allowance: Mutex<(Option<Allowance>, Instant)>,
 }
 
 impl Machine {
@@ -52,19 +61,15 @@ impl Machine {
             && has_huge_pages();
         let huge_bytes = read("/sys/kernel/mm/transparent_hugepage/hpage_pmd_size");
         let huge_bytes = huge_bytes.trim().parse().ok().filter(|_| huge);
-        let cgroups = read("/proc/self/cgroup");
-        let cgroup_bytes = cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup"));
         let [data_bytes, address_bytes] = mapping_limits();
-        let limits = [
-            physical_memory().into_iter().chain(cgroup_bytes).min(),
-            data_bytes,
-            address_bytes,
-        ];
+        let limits = [physical_memory(), data_bytes, address_bytes];
         Self {
             statm: open("/proc/self/statm"),
             page_bytes,
             fault_bytes: huge_bytes.unwrap_or(page_bytes),
             limits: limits.map(|limit| limit.unwrap_or(u64::MAX)),
+            cgroups: Cgroups::of_process("memory"),
+            allowance: Mutex::new((None, Instant::now())),
         }
     }
 
@@ -81,7 +86,21 @@ impl Host for Machine {
         let mut buffer = [0; 160];
         let len = self.statm.as_ref()?.read_at(&mut buffer, 0).ok()?;
         let statm = std::str::from_utf8(buffer.get(..len)?).ok()?;
-        memory(statm, self.page_bytes, self.limits)
+        let mut now = memory(statm, self.page_bytes, self.limits)?;
+        let (allowance, due) = &mut *self.allowance.lock();
+        if Instant::now() >= *due {
+            *allowance = self
+                .cgroups
+                .memory(now.total_bytes, now.resident_bytes)
+                .or(*allowance);
+            *due = Instant::now() + CGROUP_INTERVAL;
+        }
+        if let Some(allowed) = allowance {
+            let left_bytes = allowed.usable_bytes.saturating_sub(now.resident_bytes);
+            now.available_bytes = now.available_bytes.min(left_bytes);
+            now.total_bytes = allowed.limit_bytes;
+        }
+        Some(now)
     }
 
     fn thread_touched_bytes(&self) -> Option<u64> {
@@ -164,56 +183,24 @@ fn physical_memory() -> Option<u64> {
     None
 }
 
-/// The lowest memory limit of the process's cgroups and their ancestors, version 1 or 2, mounted at `root`. In a container the
-/// path may not exist; the container's own cgroup is then the root.
-fn cgroup_limit(cgroups: &str, root: &Path) -> Option<u64> {
-    let mut files: Vec<PathBuf> = Vec::new();
-    for line in cgroups.lines() {
-        let mut fields = line.splitn(3, ':').skip(1);
-        let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else {
-            continue;
-        };
-        let (mount, names) = match controllers {
-            "" => (root.to_owned(), &["memory.max", "memory.high"][..]),
-            _ if controllers.split(',').any(|name| name == "memory") => {
-                (root.join("memory"), &["memory.limit_in_bytes"][..])
-            }
-            _ => continue,
-        };
-        for cgroup in Path::new(path.trim_start_matches('/')).ancestors() {
-            files.extend(names.iter().map(|name| mount.join(cgroup).join(name)));
-        }
-    }
-    let limits = files.iter().map(|file| read(file).trim().parse().ok());
-    limits.flatten().min()
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]
-    fn the_lowest_limit_of_any_ancestor_cgroup_applies() {
+    #[cfg(target_os = "linux")]
+    fn a_changed_cgroup_limit_applies() {
         let root = tempfile::tempdir().unwrap();
-        for (file, limit) in [
-            ("pods/a/memory.max", "max\n"),
-            ("pods/memory.max", "2000\n"),
-            ("pods/b/memory.high", "1500\n"),
-            ("memory/memory.limit_in_bytes", "3000\n"),
-        ] {
-            let path = root.path().join(file);
-            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-            std::fs::write(path, limit).unwrap();
+        let machine = Machine {
+            cgroups: Cgroups::new("0::/", root.path(), "memory"),
+            ..Machine::new()
+        };
+        for bytes in [2 << 20, 1 << 20, 3 << 20] {
+            std::fs::write(root.path().join("memory.max"), format!("{bytes}\n")).unwrap();
+            machine.allowance.lock().1 = Instant::now();
+            assert_eq!(machine.memory().unwrap().total_bytes, bytes);
         }
-        let limit = |cgroups| cgroup_limit(cgroups, root.path());
-        assert_eq!(limit("0::/pods/a\n"), Some(2000));
-        assert_eq!(limit("0::/pods/b\n"), Some(1500));
-        assert_eq!(
-            limit("5:cpu:/pods\n4:blkio,memory:/docker/f00\n0::/\n"),
-            Some(3000)
-        );
-        assert_eq!(limit("0::/other\n"), None);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Metrics of the memory account.
+//! Metrics of the memory account, and of the queue of log lines.
 
 use ferrolite_http::{Family, Kind};
 use ferrolite_memory::{Account, Purpose};
@@ -24,6 +24,12 @@ pub(super) fn families(account: &Account) -> Vec<Family> {
             "Allocations that the memory limit has refused.",
             Kind::Counter,
             float(account.refusals()),
+        ),
+        Family::single(
+            "ferrolite_stderr_dropped_lines_total",
+            "Log lines that were dropped because standard error was not read in time.",
+            Kind::Counter,
+            float(crate::log_queue::LogQueue::dropped_lines()),
         ),
     ];
     let limit = Some(account.limit_bytes()).filter(|it| *it < u64::MAX);

@@ -4,6 +4,7 @@ use std::env;
 use std::panic;
 use std::sync::Once;
 
+use ferrolite_node::LogQueue;
 use log::LevelFilter;
 
 /// The variable with the log level, or with directives such as `info,ferrolite_node::peers=debug`.
@@ -21,12 +22,15 @@ pub(crate) fn prepare() {
     ONCE.call_once(|| {
         let directives = env::var(LOG_VARIABLE).ok();
         let asked = directives.or_else(|| env::var_os(TRACE_VARIABLE).map(|_| "debug".to_owned()));
-        if let Some(directives) = asked {
+        if let Some(directives) = asked
+            && let Ok(Ok(queue)) = crate::threads::run(LogQueue::start)
+        {
             // Keep a logger that is already installed.
             let _installed = env_logger::Builder::new()
                 .filter_level(LevelFilter::Off)
                 .parse_filters(&directives)
                 .format_timestamp_micros()
+                .target(env_logger::Target::Pipe(Box::new(queue)))
                 .try_init();
         }
         panic::set_hook(Box::new(|panic| log::error!("{panic}")));

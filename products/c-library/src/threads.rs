@@ -22,7 +22,10 @@ pub(crate) fn run<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, Error> 
         let restored = before.thread_set_mask();
         let started =
             started.map_err(|error| Error::failed(format!("starting a thread failed: {error}")))?;
-        let done = started.join().map_err(|_| {
+        let done = started.join();
+        // The program may exit as soon as the call returns.
+        ferrolite_node::LogQueue::drain();
+        let done = done.map_err(|_| {
             Error::failed("internal error: a call panicked; please report this Ferrolite bug")
         })?;
         restored.map_err(|error| Error::failed(format!("restoring signals failed: {error}")))?;

@@ -13,6 +13,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use tokio::runtime::Builder;
 
 pub use commands::serve::configure_embedded;
 
@@ -92,11 +93,15 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     if let Err(error) = ferrolite_node::raise_descriptor_limit() {
         eprintln!("ferrolite: cannot raise the open file limit: {error}");
     }
-    let runtime = match tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-    {
+    let runtime = match program.command {
+        // A node has its own threads, and further ones would count against its limits.
+        Command::Serve(_) => Builder::new_current_thread().enable_all().build(),
+        _ => Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_all()
+            .build(),
+    };
+    let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("ferrolite: cannot start: {error}");
@@ -135,6 +140,7 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     });
     // A thread that is blocked on the terminal cannot be woken, and must not delay the exit.
     runtime.shutdown_background();
+    ferrolite_node::LogQueue::drain();
     status
 }
 

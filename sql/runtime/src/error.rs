@@ -80,6 +80,21 @@ pub mod code {
 /// The text of the engine's `Corrupt` that stands for [`code::CORRUPT_VTAB`].
 pub(crate) const MALFORMED: &str = "malformed virtual table";
 
+/// The operations of the engine's own I/O, which handles only temporary files.
+const TEMPORARY_OPERATIONS: [&str; 9] = [
+    "tempdir",
+    "open",
+    "pread",
+    "pwrite",
+    "pwritev",
+    "sync",
+    "metadata",
+    "truncate",
+    "remove_file",
+];
+const TEMPORARY_REMEDY: &str =
+    "; check that directory and its free space, or set TMPDIR to another";
+
 /// An error of the SQL engine.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -191,6 +206,12 @@ impl Error {
         self.code() & 0xff == code::IOERR
     }
 
+    /// Returns whether a temporary file has failed, which concerns only its session.
+    #[must_use]
+    pub fn is_temporary_io(&self) -> bool {
+        matches!(self, Self::Statement { message, .. } if message.ends_with(TEMPORARY_REMEDY))
+    }
+
     /// Returns the engine's error for a write in a transaction whose snapshot predates another session's commit.
     #[must_use]
     pub fn stale_snapshot() -> Self {
@@ -268,6 +289,15 @@ fn sqlite_message(error: &LimboError) -> String {
     // The message of a function is not the engine's.
     if let LimboError::ExtensionError(message) = error {
         return message.clone();
+    }
+    if let LimboError::CompletionError(CompletionError::IOError(_, operation)) = error
+        && TEMPORARY_OPERATIONS.contains(operation)
+    {
+        let directory = tempfile::env::temp_dir();
+        return format!(
+            "{error} in the temporary directory {}{TEMPORARY_REMEDY}",
+            directory.display()
+        );
     }
     let message = error.to_string();
     // Some of the engine's messages end with the code, as the sqlite3 shell prints them.

@@ -111,6 +111,16 @@ impl Session {
         functions.iter().len() > 0 && statement.may_block(functions) && self.budget.has_allowance()
     }
 
+    /// Returns whether `statement`, which a limit has stopped, can be run again as if it had never begun.
+    #[must_use]
+    pub fn may_restart(&self, statement: &mut Statement) -> bool {
+        // A stopped write does not restore the last rowid, and a function may have had effects.
+        !(self.is_aborted()
+            || statement.is_transaction_control()
+            || statement.marks.observes && statement.writes()
+            || statement.may_block(&self.functions))
+    }
+
     /// Checks that there is time and memory to compile the statement `sql`.
     pub(super) fn admit_text(&self, sql: &str, is_urgent: bool) -> Result<(), Error> {
         if sql.len() < LARGE_TEXT_BYTES {

@@ -7,6 +7,7 @@ mod embedding;
 mod listening;
 mod names;
 pub mod output_forms;
+mod overload;
 mod settings;
 mod shutdown;
 mod statements;

@@ -162,3 +162,13 @@ async fn clients_that_do_not_read_are_detected() {
         assert_eq!(blocked.await.is_ok(), is_blocked);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_writer_that_waits_for_memory_extends_the_timeout_of_its_lock() {
+    let (permits, since) = (unlimited(1), Instant::now());
+    let mut expired = pin!(permits.lock_timeout(Duration::from_secs(5)));
+    assert!(poll(expired.as_mut()).is_pending());
+    permits.enter(Writing).await.note_shortage();
+    expired.await;
+    assert_eq!(since.elapsed().as_secs(), 10);
+}

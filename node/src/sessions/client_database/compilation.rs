@@ -76,7 +76,10 @@ impl ClientDatabase {
         if !BorrowedThread::is_current() && self.handle.places.may_try() {
             compiled = self.run_inline(|session| work(session, ExecutionMode::Inline))?;
         }
-        if matches!(compiled, Err(Uncompiled::ExceedsInlineBudget)) {
+        // A worker can wait for memory.
+        let lacks_memory =
+            matches!(&compiled, Err(Uncompiled::Failed(it)) if it.code == ErrorCode::NOMEM);
+        if lacks_memory || matches!(compiled, Err(Uncompiled::ExceedsInlineBudget)) {
             let job = self.run_with_permit(move |session| work(session, ExecutionMode::Blocking));
             compiled = Box::pin(job).await?;
         }

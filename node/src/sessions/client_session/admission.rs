@@ -13,7 +13,7 @@
 
 use std::sync::atomic::Ordering;
 
-use ferrolite_sql::WriteLock;
+use ferrolite_sql::{Error, Exceeded, WriteLock};
 use ferrolite_wire::ErrorCode;
 
 use super::super::failure::Failure;
@@ -21,6 +21,7 @@ use super::super::statements::{CachedStatement, Cost};
 use super::{ClientSession, ExecutionMode, Grants, MAX_BEHIND_BYTES, WRITES};
 use crate::databases::live::Opening;
 use crate::scheduling::permits::{Permit, Purpose};
+use crate::scheduling::shortage::Job;
 use crate::storage::disk_space::Short;
 
 /// A database with at least this many free pages accepts writes on a nearly full disk.
@@ -33,6 +34,8 @@ pub(crate) enum Blocked {
     NeedsWriteLock(LockRequest),
     /// The statement may take long and has to wait for a [permit](crate::scheduling::permits).
     NeedsPermit(Purpose),
+    /// The statement has lacked memory or temporary space beside others. It had no effect, and keeps its write lock.
+    NeedsRoom(Purpose),
     /// A transient conflict.
     Retry,
     /// This many bytes are waiting for the quorum. No write starts until it has caught up.
@@ -94,13 +97,44 @@ impl ClientSession {
         {
             return Ok(permit);
         }
-        let purpose = if self.sql.has_write_lock() {
-            Purpose::Writing
-        } else {
-            Purpose::Reading
-        };
+        let purpose = self.purpose();
         let permit = self.handle.places.try_enter(purpose);
         permit.map(Some).ok_or(Blocked::NeedsPermit(purpose))
+    }
+
+    fn purpose(&self) -> Purpose {
+        match self.sql.has_write_lock() {
+            true => Purpose::Writing,
+            false => Purpose::Reading,
+        }
+    }
+
+    /// Lets a query fail in favor of another statement that waits for memory, if it can be restarted.
+    pub(super) fn offer_to_give_way(&self, cached: &mut CachedStatement) {
+        let statement = &mut cached.statement;
+        let gives_way = !statement.needs_write_lock()
+            && !statement.writes_temporary()
+            && !self.sql.has_write_lock()
+            && self.sql.may_restart(statement);
+        self.working.with_job(|job| job.give_way(gives_way));
+    }
+
+    /// How to restart a statement that has failed with `error`, if other work may have caused that.
+    pub(super) fn restart_after(&self, error: &Error, mode: ExecutionMode) -> Option<Blocked> {
+        let Error::Limit(
+            Exceeded::NodeMemory { .. } | Exceeded::Temporary { .. } | Exceeded::TemporaryDisk,
+        ) = error
+        else {
+            return None;
+        };
+        match mode {
+            // A worker can wait for memory.
+            ExecutionMode::Inline => Some(Blocked::ExceedsInlineBudget),
+            ExecutionMode::Blocking => self
+                .working
+                .with_job(Job::should_restart)?
+                .then(|| Blocked::NeedsRoom(self.purpose())),
+        }
     }
 
     /// Why the statement needs the write lock, or `None` if it does not need it or already holds it.

@@ -2,13 +2,14 @@
 //! temporary tables and private attached databases.
 
 use ferrolite_memory::{Account, Charge, Exhausted, Purpose};
-use ferrolite_sql::{Error, Exceeded, Session, ValueRef};
+use ferrolite_sql::{BorrowedThread, Error, Exceeded, Session, ValueRef};
 use ferrolite_sql_text::literal::identifier;
 use ferrolite_sql_text::transaction::Control;
 
-use super::ClientSession;
+use super::{Blocked, ClientSession};
 use crate::sessions::params::Params;
-use crate::sessions::statements::CachedStatement;
+use crate::sessions::statements::{CachedStatement, Cost};
+use crate::sessions::text::Text;
 
 /// Copies of parameters up to this size need no charge.
 const UNCHARGED_COPY_BYTES: usize = 8 << 10;
@@ -21,6 +22,8 @@ const SAVEPOINT_NAME_COPIES: usize = 4;
 const PRIVATE_DATABASE_BYTES: usize = 256 << 10;
 /// The size of the page cache of such a database, which the engine fixes.
 const PRIVATE_CACHE_BYTES: usize = 8 << 20;
+/// The program of a longer statement is itself worth freeing.
+const LONG_SQL_BYTES: usize = 16 << 10;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -108,6 +111,34 @@ impl ClientSession {
         let mut copies = copies.map_err(Exceeded::from)?;
         copies.iter_mut().for_each(|charge| charge.settle(bytes));
         Ok(copies)
+    }
+
+    /// Whether to free what an attempt has left. The pages, buffers and programs of a hundred sessions would fill a small node.
+    pub(super) fn should_shed(&self, cached: &CachedStatement, blocked: Option<&Blocked>) -> bool {
+        let is_crowded = || {
+            self.handle
+                .places
+                .is_crowded(self.database.sql.write_queue().waiting())
+        };
+        match blocked {
+            Some(Blocked::NeedsRoom(_)) => true,
+            Some(Blocked::NeedsWriteLock(_) | Blocked::NeedsPermit(_)) => {
+                cached.sql.len() > LONG_SQL_BYTES && is_crowded() && !self.account().is_half_free()
+            }
+            Some(_) => false,
+            None => cached.cost == Cost::Heavy && is_crowded(),
+        }
+    }
+
+    /// Returns a statement to the cache without its buffers, or drops a long one.
+    pub(super) fn shed(&mut self, text: &Text, mut cached: Box<CachedStatement>) {
+        let is_long = cached.sql.len() > LONG_SQL_BYTES;
+        if !is_long && cached.statement.is_ordinary() && !BorrowedThread::is_current() {
+            cached.renew(&self.sql);
+        }
+        if !is_long || matches!(text, Text::Prepared(_)) {
+            self.statements.put_back(text, cached);
+        }
     }
 
     /// Charges what the session holds after a statement.

@@ -206,7 +206,7 @@ pub(in crate::sessions) async fn run(
     let answered = tokio::select! {
         biased;
         answered = &mut place.answer => answered,
-        () = tokio::time::sleep(busy_timeout) => {
+        () = handle.places.lock_timeout(busy_timeout) => {
             if place.leave() {
                 return WriteOutcome::Failed(Failure::from(Error::Busy));
             }

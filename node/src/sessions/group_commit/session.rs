@@ -275,8 +275,12 @@ impl GroupCommitSession {
         };
         let changed = self.change(&mut kept, write);
         let verdict = match changed {
-            // The allowance is exhausted or there was a transient conflict. The write's own session waits and retries.
-            Err(Error::AllowanceExceeded | Error::Busy) => {
+            // The allowance or the memory is exhausted, or there was a transient conflict. The write's own session waits and retries.
+            Err(
+                Error::AllowanceExceeded
+                | Error::Busy
+                | Error::Limit(ferrolite_sql::Exceeded::NodeMemory { .. }),
+            ) => {
                 kept.backoff = HEAVY_BACKOFF;
                 Verdict::Returned
             }

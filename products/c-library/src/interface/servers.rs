@@ -19,6 +19,7 @@ fn with(server: *mut Opaque, work: impl FnOnce(&Server) -> Result<(), Error>) ->
         Ok(()) => error::OK,
         Err(error) => {
             log::error!("{error}");
+            ferrolite_node::LogQueue::drain();
             error.code()
         }
     }

@@ -1,10 +1,11 @@
-//! Logging to standard error, one event per line.
+//! Logging to standard error, one event per line. Once it has begun, nothing may write there directly: that could block.
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write};
 
-use env_logger::Builder;
 use env_logger::fmt::Formatter;
-use ferrolite_node::WarningRecorder;
+use env_logger::{Builder, Target, WriteStyle};
+use ferrolite_node::{LogQueue, WarningRecorder};
 use log::LevelFilter;
 use log::kv::{Error, Key, Source, Value, VisitSource};
 
@@ -13,12 +14,43 @@ use log::kv::{Error, Key, Source, Value, VisitSource};
 /// The SQL engine's own events are excluded. Those that concern a client are in the response to it, and some that the
 /// engine calls errors, such as a blocked checkpoint, are normal here.
 pub(crate) fn log_to_stderr(directives: &str) -> Result<(), String> {
-    let logger = logger(directives)?.build();
+    let queue =
+        LogQueue::start().map_err(|error| format!("starting the thread for the log: {error}"))?;
+    let style = match anstream::stderr().current_choice() {
+        anstream::ColorChoice::AlwaysAnsi => WriteStyle::Always,
+        _ => WriteStyle::Never,
+    };
+    let logger = logger(directives)?
+        .target(Target::Pipe(Box::new(queue)))
+        .write_style(style)
+        .build();
+    std::panic::set_hook(Box::new(|panic| {
+        let (thread, trace) = (std::thread::current(), Backtrace::capture());
+        print_error(format_args!(
+            "thread '{}' {panic}",
+            thread.name().unwrap_or("<unnamed>")
+        ));
+        if trace.status() == BacktraceStatus::Captured {
+            print_error(trace);
+        }
+    }));
     // The status page shows warnings regardless of the log level.
     let level = logger.filter().max(LevelFilter::Warn);
     log::set_boxed_logger(Box::new(WarningRecorder(logger))).map_err(|error| error.to_string())?;
     log::set_max_level(level);
     Ok(())
+}
+
+/// Like `eprintln`, but after the queued lines, and without waiting for a blocked standard error.
+pub(crate) fn print_error(line: impl std::fmt::Display) {
+    let line = format!("{line}\n");
+    if LogQueue::start()
+        .and_then(|mut queue| queue.write_all(line.as_bytes()))
+        .is_err()
+    {
+        eprint!("{line}");
+    }
+    LogQueue::drain();
 }
 
 fn logger(directives: &str) -> Result<Builder, String> {
@@ -69,7 +101,6 @@ mod tests {
 
     use std::sync::{Arc, Mutex};
 
-    use env_logger::Target;
     use log::{Level, Log, Record};
 
     use super::*;

@@ -26,7 +26,7 @@ mod temporary;
 use std::path::PathBuf;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-pub(crate) use logging::log_to_stderr;
+pub(crate) use logging::{log_to_stderr, print_error};
 
 /// The exit status for a usage error.
 const EXIT_USAGE: u8 = 2;

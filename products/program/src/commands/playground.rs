@@ -56,13 +56,13 @@ pub(crate) struct PlaygroundArgs {
 
 pub(crate) async fn run(args: PlaygroundArgs) -> ExitCode {
     if let Err(error) = super::log_to_stderr(&args.log_level) {
-        eprintln!("ferrolite playground: {error}");
+        super::print_error(format_args!("ferrolite playground: {error}"));
         return ExitCode::FAILURE;
     }
     match play(&args).await {
         Ok(status) => status,
         Err(error) => {
-            eprintln!("ferrolite playground: {error}");
+            super::print_error(format_args!("ferrolite playground: {error}"));
             ExitCode::FAILURE
         }
     }

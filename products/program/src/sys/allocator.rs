@@ -14,6 +14,9 @@ const VARIABLE: &str = "GLIBC_TUNABLES";
 const SMALL_NODE_BYTES: u64 = 4 << 30;
 /// Above the buffers for log entries, which are allocated all the time.
 const THRESHOLD_BYTES: u64 = 4 << 20;
+/// Up to this size, large values must not fragment the heap. Below it, any thread must be able to reuse what another has freed.
+const TINY_NODE_BYTES: u64 = 256 << 20;
+const TINY_MMAP_BYTES: u64 = 256 << 10;
 
 /// Re-executes the program with the settings if it is `serve` on a small node and the operator has set none. Returns
 /// otherwise, or if the exec fails.
@@ -43,9 +46,13 @@ fn chosen_limit() -> Option<u64> {
 }
 
 fn tunables(memory_bytes: u64) -> String {
-    let arenas = (memory_bytes >> 29).max(2);
+    let (arenas, mmap_bytes) = match memory_bytes {
+        ..TINY_NODE_BYTES => (1, TINY_MMAP_BYTES),
+        TINY_NODE_BYTES => (2, TINY_MMAP_BYTES),
+        _ => ((memory_bytes >> 29).max(2), THRESHOLD_BYTES),
+    };
     format!(
-        "{VARIABLE}=glibc.malloc.arena_max={arenas}:glibc.malloc.mmap_threshold={THRESHOLD_BYTES}:glibc.malloc.trim_threshold={THRESHOLD_BYTES}\
+        "{VARIABLE}=glibc.malloc.arena_max={arenas}:glibc.malloc.mmap_threshold={mmap_bytes}:glibc.malloc.trim_threshold={THRESHOLD_BYTES}\
          :glibc.pthread.stack_cache_size=0"
     )
 }

@@ -186,8 +186,9 @@ pub enum Exceeded {
     },
     /// The free space of the file system for temporary files.
     #[error(
-        "database or disk is full: temporary files would take more than half of the free space in the temporary directory; \
-         sort or group fewer rows, or set TMPDIR to a larger file system"
+        "database or disk is full: temporary files would take more than half of the free space in the temporary directory {}; \
+         sort or group fewer rows, or set TMPDIR to a larger file system",
+        tempfile::env::temp_dir().display()
     )]
     TemporaryDisk,
     /// [`Limits::stack_bytes`].

@@ -114,7 +114,7 @@ pub(crate) async fn run(args: ProxyArgs) -> ExitCode {
     match proxy(args).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("ferrolite proxy: {error}");
+            super::print_error(format_args!("ferrolite proxy: {error}"));
             ExitCode::FAILURE
         }
     }
