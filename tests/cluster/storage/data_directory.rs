@@ -227,7 +227,13 @@ fn of_next_version(good: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let mut next = prefix.to_vec();
-    next[8..12].copy_from_slice(&(number(8) + 1).to_le_bytes());
+    // Unencrypted segments are not written in the newest format.
+    let newest = if prefix.starts_with(b"FLWALSEG") {
+        ferrolite_wal::FORMAT_VERSION
+    } else {
+        number(8)
+    };
+    next[8..12].copy_from_slice(&(newest + 1).to_le_bytes());
     let crc = crc32fast::hash(&next[..12]);
     next[12..].copy_from_slice(&crc.to_le_bytes());
     let mut newer = good.to_vec();
