@@ -213,21 +213,12 @@ async fn a_dead_standby_is_not_promoted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_is_yielded_to_a_lower_weight() {
-    let mut cluster = Cluster::with_options(0, &["--yield-leadership", "--latency-ms", "50"]).await;
-    cluster
-        .add(1)
-        .start(&["--bootstrap", "--weight", "10"])
-        .await;
-    let first = cluster.node(1).address.clone();
-    cluster
-        .add(2)
-        .start(&["--join", &first, "--weight", "10"])
-        .await;
-    cluster.add(3).start(&["--join", &first]).await;
-    eventually("node 3 leads", async || {
-        cluster.status(3).await.filter(|it| it.leads)
-    })
-    .await;
+    let cluster = Cluster::with_options(3, &["--yield-leadership", "--latency-ms", "50"]).await;
+    let client = cluster.client().await;
+    for address in &cluster.addresses()[..2] {
+        client.set_weight(address, 10).await.unwrap();
+    }
+    cluster.leader_among(&[3]).await;
 }
 
 /// The leader stops dialling a removed node, which would waste resources on small machines.
