@@ -7,6 +7,8 @@ use std::sync::Arc;
 use ferrolite_client::Value;
 use ferrolite_pager::PageFile;
 use ferrolite_sql::{Database, Step, ValueRef};
+use ferrolite_wal::backend::DirBackend;
+use ferrolite_wal::slot::{SlotFile, SlotKind};
 use ferrolite_wal::view::{FrameLocation, PageSource, WalView};
 
 const PAGE_BYTES: u32 = 4096;
@@ -103,4 +105,19 @@ pub fn assert_sound(path: &Path) {
 /// Checks that two database files are the same, page for page.
 pub fn assert_same(one: &Path, other: &Path) {
     ferrolite_processes::files::same_pages(one, other).unwrap();
+}
+
+/// Gives the directory the files of version 0.2.0, so that its next start trusts the databases as they are.
+pub fn remove_evidence(directory: &Path) {
+    let kind = |version| SlotKind {
+        name: "hard-state",
+        magic: *b"FRLT-hs\0",
+        version,
+    };
+    let root = DirBackend::open(directory).unwrap();
+    let (_, payload) = SlotFile::open(&root, kind(2)).unwrap().unwrap();
+    SlotFile::create(&root, kind(1), &payload[..59]).unwrap();
+    for name in ["manifest", "manifest-copy", "superblock"] {
+        std::fs::remove_file(directory.join(name)).unwrap();
+    }
 }

@@ -332,15 +332,17 @@ async fn as_dqlite_does() {
 /// A database that the engine cannot open can be deleted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn that_cannot_be_opened() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Cluster::with_options(1, &["--log-mib", "1"]).await;
     let (main, broken) = (cluster.client().await, client_of(&cluster, "broken").await);
     run(&broken, CREATE).await;
+    super::states::compact(&cluster, 1).await;
     assert!(cluster.node(1).terminate().await.success());
     let file = cluster.node(1).database("broken");
     let mut bytes = std::fs::read(&file).unwrap();
     bytes[..200].fill(0x55);
     std::fs::write(&file, bytes).unwrap();
-    // Without the checksums, the corrupt page is accepted as it is.
+    // Without the checksums and a recorded state, the corrupt page is accepted as it is.
+    crate::harness::files::remove_evidence(&cluster.node(1).directory);
     std::fs::remove_file(format!("{}-sums", file.display())).unwrap();
     cluster.node(1).start(&[]).await;
     assert!(broken.execute("SELECT 1", params![]).await.is_err());

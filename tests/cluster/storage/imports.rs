@@ -214,6 +214,7 @@ async fn auto_vacuum_databases_become_ordinary() {
     let mut bytes = std::fs::read(&file).unwrap();
     bytes[18..20].fill(2);
     std::fs::write(cluster.node(1).database("old"), bytes).unwrap();
+    files::remove_evidence(&cluster.node(1).directory);
     cluster.node(1).start(&[]).await;
     for name in ["imported", "old"] {
         let client = cluster.client().await.with_database(name);
@@ -241,6 +242,7 @@ async fn an_unusable_database_can_be_exported_and_replaced() {
     std::fs::copy(&own, cluster.node(1).database("old")).unwrap();
     // Earlier releases allowed such names.
     std::fs::copy(&own, cluster.node(1).database("old?stale")).unwrap();
+    files::remove_evidence(&cluster.node(1).directory);
     cluster.node(1).start(&[]).await;
     let client = cluster.client().await.with_database("old");
     let failed = client.query_one::<(i64,)>("SELECT count(*) FROM t", params![]);

@@ -6,11 +6,9 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use ferrolite_client::{Client, params};
-use ferrolite_wal::backend::DirBackend;
-use ferrolite_wal::slot::{SlotFile, SlotKind};
 
 use super::corruption::verify;
-use crate::harness::{Cluster, eventually, exchange, finished, program, text};
+use crate::harness::{Cluster, eventually, exchange, files, finished, program, text};
 
 const OPTIONS: [&str; 4] = ["--latency-ms", "50", "--log-mib", "1"];
 const OTHER_STATE: &str = "has another state than on the majority";
@@ -42,8 +40,8 @@ async fn filler(cluster: &Cluster) -> Client {
         .unwrap()
 }
 
-/// Writes to another database until the log of this node has nothing about `main`.
-async fn compact(cluster: &Cluster, id: u64) {
+/// Writes to another database until the log of this node has none of its present entries.
+pub async fn compact(cluster: &Cluster, id: u64) {
     cluster.caught_up(id).await;
     let (last, client) = (
         cluster.status(id).await.unwrap().last,
@@ -79,21 +77,6 @@ fn copy(from: &Path, to: &Path) {
     );
 }
 
-/// Gives the directory the files of version 0.2.0.
-fn remove_evidence(directory: &Path) {
-    let kind = |version| SlotKind {
-        name: "hard-state",
-        magic: *b"FRLT-hs\0",
-        version,
-    };
-    let root = DirBackend::open(directory).unwrap();
-    let (_, payload) = SlotFile::open(&root, kind(2)).unwrap().unwrap();
-    SlotFile::create(&root, kind(1), &payload[..59]).unwrap();
-    for name in ["manifest", "manifest-copy", "superblock"] {
-        fs::remove_file(directory.join(name)).unwrap();
-    }
-}
-
 /// A cluster whose sum is 3. Node 3 runs with an older file of the same size, or with none, and cannot know.
 async fn with_a_wrong_file(is_missing: bool) -> Cluster {
     let mut cluster = Cluster::with_options(3, &OPTIONS).await;
@@ -108,7 +91,7 @@ async fn with_a_wrong_file(is_missing: bool) -> Cluster {
     run(&cluster, "INSERT INTO t VALUES (2)").await;
     compact(&cluster, 3).await;
     stop(&mut cluster, 3).await;
-    remove_evidence(&directory);
+    files::remove_evidence(&directory);
     for name in ["databases/main.sqlite", "databases/main.sqlite-sums"] {
         fs::remove_file(directory.join(name)).unwrap();
         if !is_missing {

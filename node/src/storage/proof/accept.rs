@@ -36,8 +36,8 @@ impl DataDirectory {
         options.page_size = page_size.unwrap_or(options.page_size);
         {
             let root = self.lock()?;
-            identity::renew(&*root, id, &SystemRandom)?;
             Superblock::create(&*root)?;
+            identity::renew(&*root, id, &SystemRandom)?;
             SlotFile::create(&*root, HARD_STATE, &SavedHardState::default().encode())?;
         }
         let (store, _) = Store::open(self.environment()?, id, &options, false)?;

@@ -134,12 +134,9 @@ pub(crate) struct Superblock {
 }
 
 impl Superblock {
-    /// Returns `None` if the file is missing or corrupt.
+    /// Returns `None` if the file is missing or holds no evidence.
     pub(crate) fn open(root: &dyn Backend) -> Result<Option<Self>, ferrolite_wal::Error> {
-        let found = match SlotFile::open(root, SUPERBLOCK) {
-            Err(error) if error.is_damaged() => None,
-            found => found?,
-        };
+        let found = SlotFile::open(root, SUPERBLOCK)?;
         Ok(found.and_then(|(file, bytes)| Some(Self::new(file, Evidence::decode(&bytes)?))))
     }
 
