@@ -101,8 +101,6 @@ mod buffers;
 
 mod log_throttle;
 
-mod log_queue;
-
 mod messages;
 
 mod liveness;
@@ -168,7 +166,7 @@ pub use ferrolite_memory as memory;
 pub use ferrolite_socket::address::check as check_address;
 #[cfg(feature = "tls")]
 pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};
-pub use log_queue::LogQueue;
+pub use metrics::log_queue::LogQueue;
 pub use metrics::warnings::WarningRecorder;
 pub use node::{Listener, Node, NodeBuilder};
 pub use options::{ChangePositions, Options};

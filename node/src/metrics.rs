@@ -5,6 +5,7 @@
 
 pub(crate) mod attached;
 mod catch_up;
+pub(crate) mod log_queue;
 mod round_trips;
 mod sizes;
 pub(crate) mod statement_stats;

@@ -14,6 +14,8 @@ use std::time::Duration;
 use ferrolite_memory::{Account, Charge, Exhausted, Purpose};
 use tokio::sync::Notify;
 
+use crate::sys::memory::mapping_limit;
+
 /// The limit of each half on a node with much memory, or with no known limit.
 const MAX_HALF_BYTES: usize = 1 << 30;
 /// A session whose SQL takes no more than this may use the last of the memory.
@@ -28,6 +30,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct PreparedMemory {
     account: Account,
     half_bytes: usize,
+    /// Less than a half where thread stacks count against the limit.
+    max_program_bytes: usize,
     program_bytes: AtomicUsize,
     /// The number of sessions that have programs.
     holders: AtomicUsize,
@@ -38,9 +42,13 @@ pub(crate) struct PreparedMemory {
 impl PreparedMemory {
     pub(crate) fn new(account: &Account) -> Arc<Self> {
         let half_bytes = usize::try_from(account.limit_bytes() / 8).unwrap_or(usize::MAX);
+        let mapped_bytes = mapping_limit().and_then(|it| usize::try_from(it / 32).ok());
         Arc::new(Self {
             account: account.clone(),
             half_bytes: half_bytes.min(MAX_HALF_BYTES),
+            max_program_bytes: half_bytes
+                .min(MAX_HALF_BYTES)
+                .min(mapped_bytes.unwrap_or(usize::MAX)),
             program_bytes: AtomicUsize::new(0),
             holders: AtomicUsize::new(0),
             text_bytes: AtomicUsize::new(0),
@@ -50,7 +58,7 @@ impl PreparedMemory {
 
     /// The size from which sessions are limited to equal shares.
     fn crowded_bytes(&self) -> usize {
-        self.half_bytes / 4 * 3
+        self.max_program_bytes / 4 * 3
     }
 
     /// Waits until the programs have been crowded.
@@ -84,7 +92,7 @@ impl Holder {
     /// Charges a program that has been compiled.
     pub(crate) fn charge(&self, bytes: usize) -> ProgramCharge {
         let memory = &self.0.memory;
-        let may_be_kept = bytes <= memory.half_bytes / 4;
+        let may_be_kept = bytes <= memory.max_program_bytes / 4;
         let mut charge = memory.account.charge(match may_be_kept {
             true => Purpose::Prepared,
             false => Purpose::Statements,
@@ -112,7 +120,7 @@ impl Holder {
     pub(crate) fn has_excess(&self) -> bool {
         let memory = &self.0.memory;
         let total = memory.program_bytes.load(Relaxed);
-        let share = || match total > memory.half_bytes {
+        let share = || match total > memory.max_program_bytes {
             true => 0,
             false => memory.crowded_bytes() / memory.holders.load(Relaxed).max(1),
         };

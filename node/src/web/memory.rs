@@ -29,7 +29,7 @@ pub(super) fn families(account: &Account) -> Vec<Family> {
             "ferrolite_stderr_dropped_lines_total",
             "Log lines that were dropped because standard error was not read in time.",
             Kind::Counter,
-            float(crate::log_queue::LogQueue::dropped_lines()),
+            float(crate::metrics::log_queue::LogQueue::dropped_lines()),
         ),
     ];
     let limit = Some(account.limit_bytes()).filter(|it| *it < u64::MAX);
