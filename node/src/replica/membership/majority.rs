@@ -8,6 +8,7 @@ use std::task::Poll;
 
 use ferrolite_consensus::{Change, Configuration, Raft, Role};
 
+use super::roles::MAX_CHECK_INTERVAL_MS;
 use crate::error::Error;
 
 /// The round of that heartbeat and its deadline, once it is sent. It is valid in one term.
@@ -40,7 +41,9 @@ impl Probe {
         if voters == before || voters.is_empty() {
             return Poll::Ready(Ok(()));
         }
-        let deadline = now.saturating_add(raft.options().election_timeout_max_ms);
+        // The responses must still be valid at the next check of the roles, however short the election timeout is.
+        let timeout_ms = raft.options().election_timeout_max_ms;
+        let deadline = now.saturating_add(timeout_ms.max(2 * MAX_CHECK_INTERVAL_MS));
         let (round, deadline) = *self
             .0
             .get_or_insert_with(|| (raft.probe_peers(now), deadline));

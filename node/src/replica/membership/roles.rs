@@ -34,7 +34,7 @@ const REPAIR_MS: u64 = 10_000;
 /// Interval between checks whether a member should have another role.
 const CHECK_INTERVAL_MS: u64 = 100;
 /// The maximum interval between two checks. Usually a check comes with a heartbeat.
-const MAX_CHECK_INTERVAL_MS: u64 = 250;
+pub(super) const MAX_CHECK_INTERVAL_MS: u64 = 250;
 /// Interval between introductions: by a node that hears from no leader, and by a leader to silent spares.
 const INTRODUCTION_INTERVAL_MS: u64 = 1000;
 /// Interval between queries for a member's failure domain, until it responds.
