@@ -25,10 +25,13 @@ use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::liveness::Redial;
 use crate::messages::{
-    PeerMessage, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_PACING, SUPPORTS_USERS,
+    PeerMessage, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_PACING, SUPPORTS_STATES,
+    SUPPORTS_USERS,
 };
 use crate::node::core::{self, NodeCore};
 use crate::options::Options;
+use crate::peers::admission::{Claimant, Occupant};
+use crate::peers::handshake::Answer;
 use crate::replica::event::{Claim, Connection, Event, Status as PublishedStatus};
 use crate::replica::handle::Handle;
 use crate::replica::transport::Transport;
@@ -40,7 +43,8 @@ use crate::storage::Next;
 use crate::storage::log_writer::LogWriter;
 
 /// The capabilities of simulated nodes. The one for names is omitted, because it would change what the engine writes.
-const CAPABILITIES: u16 = SUPPORTS_FRESHNESS | SUPPORTS_USERS | SUPPORTS_HISTORY_CHECK;
+const CAPABILITIES: u16 =
+    SUPPORTS_FRESHNESS | SUPPORTS_USERS | SUPPORTS_HISTORY_CHECK | SUPPORTS_STATES;
 
 /// The simulated network, which carries a node's outgoing frames.
 pub trait Network: Send {
@@ -110,6 +114,17 @@ impl Greeting {
         self.capabilities |= SUPPORTS_PACING;
         self
     }
+}
+
+/// What a node finds at a member's known address when the member calls from another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Original {
+    /// Another process answers as the member.
+    Running,
+    /// The member is still connected, and does not answer.
+    Paused,
+    /// Nothing.
+    Absent,
 }
 
 /// The status of a simulated node.
@@ -404,6 +419,25 @@ impl SimNode {
             members: self.handle.status.borrow().configuration.clone(),
             capabilities: CAPABILITIES,
         }
+    }
+
+    /// Returns whether the caller is the member that it claims to be, and tells it why not. `original` is `None` for a call
+    /// from the member's known address.
+    #[must_use]
+    pub fn admit(&self, caller: &Self, original: Option<Original>) -> bool {
+        let occupant = match original {
+            Some(Original::Running) => Occupant::Member,
+            Some(Original::Paused) => Occupant::Silent,
+            Some(Original::Absent) | None => Occupant::Absent,
+        };
+        let claimant = Claimant::own(&caller.handle);
+        match claimant.judge(&self.handle, original.is_some(), occupant) {
+            Answer::Accepted => return true,
+            Answer::Refused(_) => {}
+            Answer::Copy(_) => caller.handle.send(Event::Copy),
+            Answer::RolledBack(starts) => caller.handle.send(Event::RolledBack(starts)),
+        }
+        false
     }
 
     /// Handles a peer's handshake. Returns whether the peer is accepted.

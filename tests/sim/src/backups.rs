@@ -134,7 +134,13 @@ async fn compare_entries(world: &World, backup: &SimBackup) -> Result<(), Error>
 
 /// Restores a sample of points in time.
 async fn compare_times(world: &World, backup: &SimBackup) -> Result<(), Error> {
-    let disagree = [Fault::Drift, Fault::Jump, Fault::Members, Fault::WallClock];
+    let disagree = [
+        Fault::Drift,
+        Fault::Jump,
+        Fault::Members,
+        Fault::Files,
+        Fault::WallClock,
+    ];
     let clocks_agree = !disagree.iter().any(|fault| world.plan.has(*fault));
     let term = world.leader().map(|leader| leader.status().term);
     let mut past = world.past.take();

@@ -119,7 +119,7 @@ pub(crate) async fn refetched(world: &Rc<World>) {
 
 /// Scrubs all nodes, so that corrupt pages are repaired.
 pub(crate) async fn scrubbed(world: &World) {
-    if !world.plan.has(Fault::Corruption) && !world.plan.has(Fault::Misdirected) {
+    if !world.is_corruptible(CORRUPT_NODE) && !world.plan.has(Fault::Files) {
         return;
     }
     // Scrub twice, because a page may be corrupted after the first pass has checked it.

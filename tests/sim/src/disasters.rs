@@ -4,6 +4,7 @@
 //! cluster on copies of the simulation's disks, and has its own checks.
 
 mod backups;
+mod copies;
 mod disks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +34,7 @@ pub(crate) async fn run_disasters(world: &World, voters: &[u64]) {
     for &fault in &world.plan.faults {
         let has_backup = match fault {
             // The other voters must form a quorum.
-            Fault::OldDisks | Fault::LostVolume if voters.len() >= 3 => false,
+            Fault::OldDisks | Fault::LostVolume | Fault::MemberCopy if voters.len() >= 3 => false,
             Fault::Clone | Fault::DropDuringBackup | Fault::WallClock => true,
             _ => continue,
         };
@@ -48,6 +49,7 @@ pub(crate) async fn run_disasters(world: &World, voters: &[u64]) {
         let outcome = match fault {
             Fault::OldDisks => disks::restore_old_images(&site, rng).await,
             Fault::LostVolume => disks::lose(&site, rng).await,
+            Fault::MemberCopy => copies::start_copy(&site, rng).await,
             Fault::Clone => backups::clone(&site, rng).await,
             Fault::DropDuringBackup => backups::drop_database(&site, rng).await,
             _ => backups::step_clocks(&site, rng).await,

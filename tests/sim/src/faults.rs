@@ -8,6 +8,7 @@
 mod bucket;
 mod clock;
 mod disk;
+mod files;
 mod membership;
 mod network;
 mod process;
@@ -21,8 +22,10 @@ use fastrand::Rng;
 use self::bucket::fail_bucket;
 use self::clock::{jump, set_wall_clock};
 use self::disk::{
-    corrupt_log, corrupt_page, full_disk, misdirect, run_out_of_descriptors, slow_disk, stall,
+    corrupt_log, corrupt_page, fail_reads, full_disk, misdirect, run_out_of_descriptors, slow_disk,
+    stall,
 };
+use self::files::file_accident;
 use self::membership::{members, transfer};
 use self::network::{partition, silence};
 pub(crate) use self::process::stop;
@@ -48,7 +51,7 @@ pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
             return;
         }
         match fault {
-            // The network, the clocks and the clients implement these.
+            // The network, the disks, the clocks and the clients implement these.
             Fault::Loss
             | Fault::Duplication
             | Fault::Delay
@@ -57,9 +60,14 @@ pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
             | Fault::Deletion
             | Fault::FollowerReads
             | Fault::Bandwidth
+            | Fault::TornSectors
             | Fault::Roles => return,
             // These run after the final checks.
-            Fault::OldDisks | Fault::LostVolume | Fault::Clone | Fault::DropDuringBackup => return,
+            Fault::OldDisks
+            | Fault::LostVolume
+            | Fault::Clone
+            | Fault::MemberCopy
+            | Fault::DropDuringBackup => return,
             Fault::Silence => silence(&world, &mut rng),
             Fault::WallClock => set_wall_clock(&world, &mut rng),
             Fault::Partition => partition(&world, &mut rng).await,
@@ -78,6 +86,8 @@ pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
             Fault::LogCorruption => corrupt_log(&world, &mut rng),
             Fault::Stall => stall(&world, &mut rng).await,
             Fault::Bucket => fail_bucket(&world, &mut rng).await,
+            Fault::Files => file_accident(&world, &mut rng).await,
+            Fault::ReadErrors => fail_reads(&world, &mut rng).await,
             Fault::Engine => fail_engine(&world),
             Fault::Descriptors => run_out_of_descriptors(&world, &mut rng),
         }

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
+use std::ops::Range;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -207,8 +208,13 @@ impl Machine {
         }
     }
 
-    /// Cuts the power, which stops the node immediately. `keep` decides which unsynced writes survive.
-    pub(crate) fn power_off(&mut self, keep: impl FnMut(usize) -> bool) {
+    /// Cuts the power, which stops the node immediately. `keep` decides which unsynced writes survive, and
+    /// `tear` which of their bytes in each sector.
+    pub(crate) fn power_off(
+        &mut self,
+        keep: impl FnMut(usize) -> bool,
+        tear: impl FnMut(usize) -> Range<usize>,
+    ) {
         if let Some(node) = self.node.take() {
             node.cut();
         }
@@ -216,7 +222,7 @@ impl Machine {
             task.abort();
         }
         self.suspension.end();
-        self.disk.crash(keep);
+        self.disk.crash_tearing(keep, tear);
     }
 }
 

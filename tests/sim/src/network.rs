@@ -262,7 +262,7 @@ fn introduce(
         true => sender.greeting().with_pacing(),
         false => sender.greeting(),
     };
-    let welcome = receiver.greet(&greeting);
+    let welcome = receiver.admit(&sender, None) && receiver.greet(&greeting);
     if welcome {
         world.network.introduced.borrow_mut().insert(pair);
     }

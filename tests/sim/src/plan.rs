@@ -79,6 +79,14 @@ pub enum Fault {
     FollowerReads,
     /// The links between nodes have limited bandwidth and keep frames in order, and leaders pace what they send.
     Bandwidth,
+    /// Files of one node are deleted, truncated, rolled back or replaced. An operator replaces the node if it gives up.
+    Files,
+    /// Reads fail temporarily on one machine.
+    ReadErrors,
+    /// A power loss may leave only the start or the end of a write to a sector.
+    TornSectors,
+    /// After the final checks, a copy of a member starts at another address.
+    MemberCopy,
 }
 
 impl Fault {
@@ -87,7 +95,16 @@ impl Fault {
         let all = Self::FIRST.iter().chain(Self::LATER);
         let all = all.chain(Self::DISASTERS).copied();
         all.chain([Self::FollowerReads, Self::Bandwidth])
+            .chain(Self::ACCIDENTS)
     }
+
+    /// Accidents of a single node, which are selected last.
+    const ACCIDENTS: [Self; 4] = [
+        Self::Files,
+        Self::ReadErrors,
+        Self::TornSectors,
+        Self::MemberCopy,
+    ];
 
     /// Faults that were added later. They are selected after everything else, so that existing seeds keep the rest of
     /// their plans.
@@ -169,6 +186,10 @@ impl fmt::Display for Fault {
             Self::DropDuringBackup => "drop during backup",
             Self::FollowerReads => "follower reads",
             Self::Bandwidth => "bandwidth",
+            Self::Files => "files",
+            Self::ReadErrors => "read errors",
+            Self::TornSectors => "torn sectors",
+            Self::MemberCopy => "member copy",
         })
     }
 }
@@ -350,6 +371,8 @@ impl Plan {
         if later.u8(..100) < 20 && !plan.has(Fault::Delay) {
             plan.faults.insert(Fault::Bandwidth);
         }
+        let drawn = Fault::ACCIDENTS.iter().filter(|_| later.u8(..100) < 20);
+        plan.faults.extend(drawn);
         let mut backup = rng_for(seed, "backup", 0);
         plan.keep = (backup.u8(..3) == 0).then(|| Duration::from_millis(backup.u64(1_000..8_000)));
         plan.snapshot_log_bytes = *backup

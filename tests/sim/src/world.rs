@@ -106,6 +106,10 @@ pub(crate) struct World {
     pub(crate) restored: RefCell<Option<Vec<u8>>>,
     /// A marker from a deleted database, which no log may contain at the end.
     pub(crate) secret: Cell<Option<[u8; 8]>>,
+    /// The node that has had a [file accident](Fault::Files), until it or its replacement has caught up.
+    pub(crate) damaged: Cell<Option<u64>>,
+    /// Whether reads may fail on the [corruptible node](CORRUPT_NODE).
+    pub(crate) has_read_errors: Cell<bool>,
     /// Whether nodes may halt, and may differ at the same log index. The [disaster](crate::disasters) has its own
     /// checks.
     has_disaster: bool,
@@ -130,6 +134,8 @@ impl World {
             bucket: Arc::default(),
             restored: RefCell::default(),
             secret: Cell::default(),
+            damaged: Cell::default(),
+            has_read_errors: Cell::default(),
             has_disaster: false,
         }
     }
@@ -328,7 +334,7 @@ impl World {
     }
 
     /// Starts the node of a machine, and returns whether it started. A failed start fails the simulation, unless the
-    /// disk has lost power or is full.
+    /// disk has lost power, is full or unreadable, or has had an accident.
     pub(crate) fn start_node(self: &Rc<Self>, id: u64, bootstrap: bool) -> bool {
         let Some(setup) = self.with(id, |machine| {
             machine.life += 1;
@@ -378,14 +384,32 @@ impl World {
                         || machine.capacity.load(Ordering::Relaxed)
                             < crate::machine::DEFAULT_CAPACITY
                 });
-                if stopped == Some(true) {
+                if stopped == Some(true) || self.cannot_read(id) {
                     self.record(Source::Node(id), format!("cannot start: {error}"));
-                } else {
+                } else if !self.retire(
+                    id,
+                    &format!("{error}. {}", error.remedy(id).unwrap_or_default()),
+                ) {
                     self.fail(format!("node {id} cannot start: {error}"));
                 }
                 false
             }
         }
+    }
+
+    fn cannot_read(&self, id: u64) -> bool {
+        id == CORRUPT_NODE && self.has_read_errors.get()
+    }
+
+    /// Takes a node out of service if it has had a file accident and asks to be replaced. Returns whether it did.
+    fn retire(&self, id: u64, reason: &str) -> bool {
+        let retires = self.damaged.get() == Some(id) && reason.contains("cluster remove");
+        if retires {
+            self.record(Source::Node(id), format!("must be replaced: {reason}"));
+            self.power_off(id);
+            self.with(id, |machine| machine.is_gone = true);
+        }
+        retires
     }
 
     fn spawn_tasks(
@@ -525,10 +549,15 @@ impl World {
                     self.record(id, format!("stops: {reason}"));
                     return;
                 }
+                if self.retire(node.id(), reason) {
+                    return;
+                }
                 let is_damage = CORRUPTION_MESSAGES
                     .iter()
                     .any(|words| reason.contains(words));
-                if self.plan.has(Fault::LogCorruption) && node.id() == CORRUPT_NODE && is_damage {
+                let is_log_corrupt =
+                    self.plan.has(Fault::LogCorruption) && node.id() == CORRUPT_NODE && is_damage;
+                if is_log_corrupt || self.cannot_read(node.id()) {
                     // This is the expected reaction. After a restart, the node knows which entries are lost and fetches
                     // them.
                     self.record(id, format!("gives up: {reason}"));
@@ -546,7 +575,7 @@ impl World {
     }
 
     /// Restarts a halted node, as a process supervisor would.
-    fn start_again(self: &Rc<Self>, id: u64) {
+    pub(crate) fn start_again(self: &Rc<Self>, id: u64) {
         let (world, life) = (Rc::clone(self), self.life(id));
         tokio::task::spawn_local(async move {
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -561,13 +590,21 @@ impl World {
     pub(crate) fn power_off(&self, id: u64) {
         let lost_in = self.plan.lost_in;
         let mut rng = self.plan.rng_for("power", id << 32 | self.life(id));
-        self.with(id, |machine| {
-            machine.power_off(|_| match lost_in {
-                0 => true,
-                1 => false,
-                one_in => rng.u64(..one_in) != 0,
-            });
-        });
+        let keep = |_| match lost_in {
+            0 => true,
+            1 => false,
+            one_in => rng.u64(..one_in) != 0,
+        };
+        let mut rng = self.plan.rng_for("tear", id << 32 | self.life(id));
+        let tear = |len| {
+            if !self.plan.has(Fault::TornSectors) || rng.bool() {
+                return 0..len;
+            }
+            self.count(Fault::TornSectors);
+            let at = rng.usize(..=len);
+            if rng.bool() { 0..at } else { at..len }
+        };
+        self.with(id, |machine| machine.power_off(keep, tear));
     }
 
     /// Ends all faults and restarts the nodes that are down.

@@ -192,3 +192,41 @@ pub(super) async fn stall(world: &World, rng: &mut Rng) {
         hand_over(world, &now, Some(leader)).await;
     }
 }
+
+/// Makes reads of a page, of the database file or of the whole disk fail for a while.
+pub(super) async fn fail_reads(world: &Rc<World>, rng: &mut Rng) {
+    let Some((directory, name, len)) = corruptible_file(world) else {
+        return;
+    };
+    if !world.redundancy().admit_corruption() {
+        return;
+    }
+    let at = rng.u64(..len);
+    let bytes = rng
+        .choice([Some(at..at + 1), Some(0..u64::MAX), None])
+        .flatten();
+    let what = match &bytes {
+        Some(bytes) => format!("cannot read bytes {bytes:?} of {name}"),
+        None => "cannot read its disk".to_owned(),
+    };
+    record_fault(world, Fault::ReadErrors, Source::Node(CORRUPT_NODE), what);
+    directory.fail_reads(bytes.is_none());
+    directory.set_unreadable(&name, bytes);
+    world.has_read_errors.set(true);
+    // Some last long enough for a leader to step aside.
+    let left = world.plan.time.saturating_sub(world.now());
+    tokio::time::sleep(left.min(random_duration(world, rng) * 3)).await;
+    directory.fail_reads(false);
+    directory.set_unreadable(&name, None);
+    world.record(Source::Node(CORRUPT_NODE), "can read again");
+    // The node may still be stopping because of the last error.
+    world
+        .suspension(CORRUPT_NODE)
+        .gate(tokio::time::sleep(Duration::from_millis(50)))
+        .await;
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    world.has_read_errors.set(false);
+    if world.node(CORRUPT_NODE).is_none() {
+        world.start_again(CORRUPT_NODE);
+    }
+}

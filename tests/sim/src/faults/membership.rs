@@ -54,6 +54,10 @@ pub(super) async fn members(world: &Rc<World>, rng: &mut Rng) {
     let Some(leader) = world.leader() else {
         return;
     };
+    // An operator completes one repair before changing anything else.
+    if world.damaged.get().is_some() {
+        return;
+    }
     let members = leader.status().members;
     let joins = members.len() < 3 || (members.len() < MAX_MACHINES && rng.bool());
     if joins && world.machines().len() < MAX_MACHINES {

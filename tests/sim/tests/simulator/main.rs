@@ -218,6 +218,47 @@ fn operational_accidents() {
     assert_eq!(complete.into_inner(), SEEDS);
 }
 
+/// Covers wrong files, read errors, torn sectors and copies of a member, plain and encrypted, and asserts that each was
+/// injected.
+#[test]
+fn accidents_of_one_node() {
+    const SEEDS: u64 = 8;
+    let accidents = [
+        Fault::Files,
+        Fault::ReadErrors,
+        Fault::TornSectors,
+        Fault::MemberCopy,
+    ];
+    let plan = |seed| Plan {
+        faults: accidents
+            .into_iter()
+            .chain([Fault::TornCrash, Fault::Transfer, Fault::Bucket])
+            // A node has no file accident while it cannot read.
+            .filter(|fault| *fault != Fault::ReadErrors || seed <= 2)
+            .collect(),
+        nodes: 3,
+        clients: 2,
+        time: Duration::from_secs(4),
+        pause: Duration::from_millis(500),
+        encrypted: seed % 2 == 0,
+        ..Plan::draw(seed, Some("append".parse().unwrap()))
+    };
+    let injected = Mutex::new(Vec::new());
+    let failures = run_each(&(1..=SEEDS).map(plan).collect::<Vec<_>>(), |report| {
+        injected
+            .lock()
+            .unwrap()
+            .extend(report.counts.faults.keys().copied());
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    let injected = injected.into_inner().unwrap();
+    for accident in accidents {
+        let seeds = injected.iter().filter(|it| **it == accident).count();
+        println!("{accident}: {seeds} seeds");
+        assert!(seeds >= 2);
+    }
+}
+
 /// A short simulation in which registers are also read on followers, while leaders are deposed.
 fn with_follower_reads(seed: u64) -> Plan {
     let faults = [
