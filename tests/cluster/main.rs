@@ -20,6 +20,7 @@
 
 mod harness;
 
+mod accidents;
 mod backup;
 mod clients;
 mod operations;

@@ -365,6 +365,14 @@ impl Node {
         String::from_utf8_lossy(&log).into_owned()
     }
 
+    /// Empties the log.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be written.
+    pub fn clear_log(&self) -> Result<()> {
+        Ok(std::fs::write(&self.log, "")?)
+    }
+
     /// Returns the error and panic lines in the node's log since its first start.
     #[must_use]
     pub fn errors(&self) -> Vec<String> {
