@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ferrolite_pager::Directory;
-use ferrolite_wal::backend::{Backend, DirBackend, Layer, Layout};
+use ferrolite_wal::backend::{Backend, Layer, Layout};
 
 use super::monitor::DiskMonitor;
 use super::{Disk, Environment, Space};
 use crate::environment::encryption;
+use crate::environment::lock::lock_stopped;
 use crate::error::Error;
 
 /// The data directory of a stopped node, with its key if it is encrypted. It holds no lock.
@@ -68,12 +69,12 @@ impl DataDirectory {
 
     /// Locks the directory, which is created if it does not exist.
     pub(crate) fn lock(&self) -> Result<Arc<dyn Backend>, Error> {
-        Ok(self.files(DirBackend::open(&self.path)?))
+        Ok(self.files(lock_stopped(&self.path)?))
     }
 
     /// Like [`lock`](Self::lock), but returns a subdirectory.
     pub(crate) fn lock_part(&self, name: &str) -> Result<Arc<dyn Backend>, Error> {
-        Ok(self.files(DirBackend::open(&self.path)?.subdirectory(name)?))
+        Ok(self.files(lock_stopped(&self.path)?.subdirectory(name)?))
     }
 
     pub(crate) fn environment(&self) -> Result<Environment, Error> {

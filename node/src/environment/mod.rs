@@ -10,6 +10,7 @@ pub mod encryption;
 #[cfg(not(feature = "encryption"))]
 #[path = "encryption/disabled.rs"]
 pub(crate) mod encryption;
+pub(crate) mod lock;
 pub(crate) mod machine;
 pub(crate) mod monitor;
 
@@ -217,6 +218,7 @@ impl Environment {
 #[derive(Debug)]
 struct SystemDisk {
     path: PathBuf,
+    _links: lock::LinkLocks,
     root: DirBackend,
 }
 
@@ -229,6 +231,7 @@ impl SystemDisk {
         Ok(Self {
             path: path.to_owned(),
             root: DirBackend::open(path)?,
+            _links: lock::LinkLocks::acquire(path)?,
         })
     }
 }

@@ -27,9 +27,10 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use ferrolite_consensus::{Configuration, NodeId, Role};
-use ferrolite_wal::backend::{DirBackend, paths};
+use ferrolite_wal::backend::paths;
 
 use crate::environment::data_directory::DataDirectory;
+use crate::environment::lock::lock_stopped;
 use crate::error::Error;
 use crate::storage::identity::{IDENTITY, SavedHardState, is_data_directory, owner};
 use crate::storage::proof::manifest;
@@ -144,7 +145,7 @@ pub(super) fn refuse_if_waiting(directory: &DataDirectory) -> Result<(), Error> 
 /// Sets all data aside, the list of members last. Calling it again resumes an interrupted move.
 fn put_aside(directory: &DataDirectory) -> Result<(), Error> {
     let directory = directory.path();
-    let (root, aside) = (DirBackend::open(directory)?, directory.join(ASIDE));
+    let (root, aside) = (lock_stopped(directory)?, directory.join(ASIDE));
     if is_data_directory(directory) && is_data_directory(&aside) {
         // Left over from an earlier recovery.
         remove(&aside)?;

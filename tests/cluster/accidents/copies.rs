@@ -217,3 +217,39 @@ async fn recover_makes_an_independent_cluster_from_a_copy() {
     assert_eq!(client.cluster().await.unwrap().len(), 2);
     assert_intact(&mut site).await;
 }
+
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_does_not_open_a_linked_directory_of_a_running_node() {
+    use std::os::unix::fs::symlink;
+
+    let (mut site, disk) = (original().await, tempfile::tempdir().unwrap());
+    for (id, name) in [(2, "log"), (3, "databases")] {
+        assert!(site.cluster.node(id).terminate().await.success());
+        let mut copies = copy(&mut site, &[id]).await;
+        let (mut node, mut copy) = (site.cluster.node(id), copies.node(id));
+        let target = disk.path().join(name);
+        Image::read(&node.directory.join(name)).write(&target);
+        for directory in [&node.directory, &copy.directory] {
+            std::fs::remove_dir_all(directory.join(name)).unwrap();
+            symlink(&target, directory.join(name)).unwrap();
+        }
+        node.start(&[]).await;
+
+        let refusal = format!("{name} is in use");
+        copy.spawn(&[]);
+        let status = eventually("the copy stops", async || copy.exited()).await;
+        let log = copy.log();
+        assert!(!status.success() && log.contains(&refusal), "{log}");
+        let mut recover = program();
+        recover.arg("recover").arg(&copy.directory);
+        recover.args(["--yes", "--voters", &format!("{id}={}", copy.address)]);
+        let output = finished(&mut recover).await;
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            !output.status.success() && message.contains("in use"),
+            "{message}"
+        );
+        assert_intact(&mut site).await;
+    }
+}

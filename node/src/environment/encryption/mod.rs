@@ -11,6 +11,7 @@ use ferrolite_wal::backend::{Backend, DirBackend, Layer, ReadOnlyDir, paths};
 use parking_lot::Mutex;
 
 use super::data_directory::{DataDirectory, is_dqlite_file};
+use crate::environment::lock::lock_stopped;
 use crate::error::Error;
 
 fn failed(directory: &Path) -> impl Fn(EncryptionError) -> Error {
@@ -77,7 +78,7 @@ impl Conversion {
             let path = directory.to_owned();
             check(&DataDirectory { path, layer })?;
         }
-        let root = DirBackend::open(directory)?;
+        let root = lock_stopped(directory)?;
         let keyring = match keyring_file::exists_in(directory) {
             true => Keyring::unlock(&root, &keys).map_err(failed(directory))?,
             false => None,
