@@ -6,13 +6,16 @@ use std::time::{Duration, Instant};
 pub(crate) fn now() -> Duration {
     cfg_select! {
         unix => {
-            use rustix::time::{ClockId, clock_gettime};
+            use nix::time::{ClockId, clock_gettime};
             let clock = cfg_select! {
-                any(target_os = "linux", target_os = "android") => ClockId::Boottime,
+                any(target_os = "linux", target_os = "android") => ClockId::CLOCK_BOOTTIME,
                 // On macOS this one includes sleep.
-                _ => ClockId::Monotonic,
+                _ => ClockId::CLOCK_MONOTONIC,
             };
-            Duration::try_from(clock_gettime(clock)).unwrap_or_default()
+            // A clock that stood still would keep a lease forever.
+            #[expect(clippy::expect_used, reason = "every supported system has this clock")]
+            let time = clock_gettime(clock).expect("the monotonic clock is readable");
+            time.into()
         }
         _ => {
             static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
