@@ -11,13 +11,15 @@
 
 mod backup;
 mod disk;
+mod network;
 mod node;
 mod session;
 mod world;
 
 pub use self::backup::{Restored, SimBackup, backup_settings};
 pub use self::disk::{database_file, database_place, log_has, log_place};
-pub use self::node::{Greeting, Network, Original, Setup, SimNode, SimStatus};
+pub use self::network::Network;
+pub use self::node::{Greeting, Original, Setup, SimNode, SimStatus};
 pub use self::session::{Refused, Session as SimSession};
 pub use self::world::{BEGINNING, SimClock};
 pub use crate::liveness::{Liveness, Redial};

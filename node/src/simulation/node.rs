@@ -7,14 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use ferrolite_backup::Bucket;
-use ferrolite_consensus::{Body, Change, Configuration, Member, NodeId, Role};
+use ferrolite_consensus::{Change, Configuration, Member, NodeId, Role};
 use ferrolite_wal::backend::{FaultBackend, Layer};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::disk::SimDisk;
+use super::network::{Network, SimTransport};
 use super::session::{Refused, Session as SimSession};
 use super::world::{NodeClock, SeededRandom, SimClock, SimEngineEnvironment};
 use crate::backup::progress::Progress;
@@ -23,7 +24,6 @@ use crate::databases::checkpoint::{Checkpointer, Job};
 use crate::databases::follower_reads;
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
-use crate::liveness::Redial;
 use crate::messages::{
     PeerMessage, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_PACING, SUPPORTS_STATES,
     SUPPORTS_USERS,
@@ -32,9 +32,8 @@ use crate::node::core::{self, NodeCore};
 use crate::options::Options;
 use crate::peers::admission::{Claimant, Occupant};
 use crate::peers::handshake::Answer;
-use crate::replica::event::{Claim, Connection, Event, Status as PublishedStatus};
+use crate::replica::event::{Claim, Connection, Event};
 use crate::replica::handle::Handle;
-use crate::replica::transport::Transport;
 use crate::replica::work_queue::WorkQueue;
 use crate::sessions::export;
 use crate::sessions::failure::Failure;
@@ -45,17 +44,6 @@ use crate::storage::log_writer::LogWriter;
 /// The capabilities of simulated nodes. The one for names is omitted, because it would change what the engine writes.
 const CAPABILITIES: u16 =
     SUPPORTS_FRESHNESS | SUPPORTS_USERS | SUPPORTS_HISTORY_CHECK | SUPPORTS_STATES;
-
-/// The simulated network, which carries a node's outgoing frames.
-pub trait Network: Send {
-    /// Sends a frame to the node `to`.
-    fn send(&mut self, to: NodeId, frame: Bytes);
-
-    /// The node abandons its connection to `to`, if any, and reconnects. Later frames belong to the new connection.
-    ///
-    /// A node detects a [silent](Redial::Silent) connection only after it has been [reported](SimNode::connected).
-    fn redial(&mut self, _to: NodeId, _cause: Redial) {}
-}
 
 /// The configuration and environment of a simulated node.
 pub struct Setup {
@@ -681,45 +669,4 @@ async fn run_until_idle(mut step: impl FnMut() -> Next) -> bool {
             Next::End => return false,
         }
     }
-}
-
-/// Adapts the simulated network to the replica's transport.
-struct SimTransport {
-    network: Box<dyn Network>,
-    status: watch::Receiver<PublishedStatus>,
-}
-
-impl SimTransport {
-    /// Checks that no peer learns of this node's leadership before its clients can. A simulation has one thread, so its
-    /// clients cannot observe that race.
-    fn check_leadership_is_published(&self, message: &PeerMessage) {
-        let PeerMessage::Consensus(message) = message else {
-            return;
-        };
-        let status = self.status.borrow();
-        let is_superseded = status.term > message.term || status.halted.is_some();
-        if matches!(message.body, Body::Append { .. } | Body::Heartbeat { .. }) && !is_superseded {
-            assert_eq!(
-                (status.term, status.leader.as_ref().map(|(id, _)| *id)),
-                (message.term, Some(message.from)),
-                "a leader sent a message before it published its leadership"
-            );
-        }
-    }
-}
-
-impl Transport for SimTransport {
-    fn send(&mut self, to: NodeId, message: &PeerMessage) {
-        self.check_leadership_is_published(message);
-        let (head, data) = message.encode();
-        let mut frame = BytesMut::from(&head[..]);
-        frame.extend_from_slice(&data);
-        self.network.send(to, frame.freeze());
-    }
-
-    fn redial(&mut self, to: NodeId, cause: Redial) {
-        self.network.redial(to, cause);
-    }
-
-    fn flush(&mut self) {}
 }
