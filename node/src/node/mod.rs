@@ -298,9 +298,9 @@ impl Node {
         ended.await.unwrap_or(Err(Error::Stopped))
     }
 
-    /// Stops the node from synchronous code. With `hand_over`, a leader first transfers leadership if another voter
-    /// accepts it within five seconds. The node then writes everything committed into the database files, and closes
-    /// all connections and the data directory.
+    /// Stops the node from synchronous code. With `hand_over`, a leader first transfers leadership if the other voters
+    /// are a majority and one accepts it within five seconds. The node then writes everything committed into the database
+    /// files, and closes all connections and the data directory.
     ///
     /// On return the node's threads, descriptors, sockets and memory are freed, with two exceptions that cannot be
     /// cancelled: a [`dial`](NodeBuilder::dial) function that blocks for more than five seconds, and a disk that does
@@ -329,24 +329,11 @@ impl Node {
         {
             log::warn!("the latest writes are not backed up yet; the next leader will upload them");
         }
-        let successors = self.other_voters(&status);
         if hand_over
             && status.leads
-            && !successors.is_empty()
             && let Ok(network) = self.network.handle()
         {
-            let handed_over = async {
-                tokio::select! {
-                    result = tokio::time::timeout(HANDOVER_TIMEOUT, self.hand_over()) => result,
-                    // go-dqlite cuts all connections before it stops its node.
-                    () = self.calls.cut_off_from(&successors) => Ok(Err(Error::TransferFailed)),
-                }
-            };
-            match network.block_on(handed_over) {
-                Ok(Ok(())) => log::info!("transferred leadership"),
-                Ok(Err(error)) => log::warn!(error:%; "cannot transfer leadership"),
-                Err(_) => log::warn!("no other node took over leadership in time"),
-            }
+            network.block_on(self.resign(&self.other_voters(&status)));
         }
         // Change feeds would never finish otherwise.
         self.handle.journal.end();
@@ -388,6 +375,26 @@ impl Node {
         let members = members.flat_map(|configuration| configuration.members());
         let others = members.filter(|member| member.role == Role::Voter && member.id != self.id);
         others.map(|member| member.id).collect()
+    }
+
+    /// Ends this node's leadership before a shutdown.
+    async fn resign(&self, successors: &[u64]) {
+        match successors {
+            [] => return,
+            // One of two voters is no majority. As the leader, it would accept clients whose writes cannot commit.
+            [_] => return self.handle.await_transactions().await,
+            _ => {}
+        }
+        let handed_over = tokio::select! {
+            result = tokio::time::timeout(HANDOVER_TIMEOUT, self.hand_over()) => result,
+            // go-dqlite cuts all connections before it stops its node.
+            () = self.calls.cut_off_from(successors) => Ok(Err(Error::TransferFailed)),
+        };
+        match handed_over {
+            Ok(Ok(())) => log::info!("transferred leadership"),
+            Ok(Err(error)) => log::warn!(error:%; "cannot transfer leadership"),
+            Err(_) => log::warn!("no other node took over leadership in time"),
+        }
     }
 
     /// Transfers leadership to any node that accepts it. Retries, because the first choice may have just died.

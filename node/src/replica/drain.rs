@@ -106,6 +106,14 @@ impl Handle {
         None
     }
 
+    /// Gives open transactions the time of a handover, for a shutdown that has none.
+    pub(crate) async fn await_transactions(&self) {
+        let deadline = Instant::now() + Duration::from_millis(GRACE_MS);
+        while self.drain.0.lock().tickets > 0 && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Lets the sessions that waited for a handover answer their clients. If the node stopped first, those clients would lose their
     /// connections and could not know that their writes had no effect.
     pub(super) async fn resume_waiting_sessions(&self) {

@@ -4,10 +4,11 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
 use ferrolite_client::{ImportOptions, Role, Row, Value, params};
+use ferrolite_wire::{Request, Response};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value as Json, json};
 
-use crate::harness::{Cluster, eventually, files, finished, program, text};
+use crate::harness::{Cluster, RawConnection, eventually, files, finished, program, text};
 
 /// Runs a command with text on its standard input.
 async fn with_input(mut command: Command, input: &str) -> Output {
@@ -96,6 +97,21 @@ async fn playground_runs_sql_from_standard_input() {
         text(&output.stderr).contains("--nodes 3"),
         "{}",
         text(&output.stderr)
+    );
+}
+
+/// The other voter could commit nothing, so clients must not take it for a leader.
+#[tokio::test]
+async fn sigterm_leaves_one_of_two_voters_without_leadership() {
+    let mut cluster = Cluster::start(2).await;
+    cluster.promote(2).await;
+    let leader = cluster.leader().await;
+    assert!(cluster.node(leader).terminate().await.success());
+    let mut other = RawConnection::open(&cluster.node(3 - leader).address).await;
+    let named = other.call(&Request::Leader).await;
+    assert!(
+        matches!(named, Response::Leader { id, .. } if id != 3 - leader),
+        "{named:?}"
     );
 }
 
