@@ -96,7 +96,8 @@ impl Journal {
         limits: Limits,
         positions: ChangePositions,
     ) -> Result<Arc<Self>, Error> {
-        let segment_set = SegmentSet::new(store.space.part(DIRECTORY)?, limits, now);
+        let segment_set =
+            SegmentSet::new(store.space.part(DIRECTORY)?, limits, now).of_log(store.log.salt());
         if let Err(error) = segment_set.open() {
             log::warn!(error:%; "the change journal is unusable; starting a new one");
             segment_set.forget();

@@ -18,6 +18,8 @@ const HEADER_BYTES: usize = 32;
 const PREFIX_BYTES: usize = 8;
 /// Kind, length of the name, index.
 const MIN_RECORD_BYTES: usize = 10;
+/// The name in the record that has the salt of a segment's log.
+pub(super) const LOG_NAME: &str = "log";
 /// The size of one read.
 const READ_BYTES: u64 = 256 << 10;
 
@@ -214,6 +216,16 @@ impl Segment {
     /// The offset of the first record.
     pub(super) fn begin() -> u64 {
         HEADER_BYTES as u64
+    }
+
+    /// The salt of the log from which the segment was derived. Releases up to 0.2.0 did not record it.
+    pub(super) fn log_salt(&self) -> Option<u64> {
+        let mut bytes =
+            vec![0; PREFIX_BYTES + MIN_RECORD_BYTES + LOG_NAME.len() + size_of::<u64>()];
+        read_exact_at(&*self.file, Self::begin(), &mut bytes).ok()?;
+        let first = take(&mut bytes.into()).ok()?;
+        let mut first = first.filter(|it| it.kind == Kind::Seen && it.name == LOG_NAME)?;
+        first.content.try_get_u64_le().ok()
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -15,7 +15,7 @@ use ferrolite_wire::changes::{Changes, Position};
 use parking_lot::Mutex;
 
 use super::history::UNKNOWN;
-use super::segment::{Kind, Record, Segment, damaged, put};
+use super::segment::{Kind, LOG_NAME, Record, Segment, damaged, put};
 
 /// A segment is rotated when it reaches the size limit or the retention period divided by this number.
 const PARTS: u32 = 16;
@@ -36,6 +36,8 @@ pub(super) struct SegmentSet {
     limits: Limits,
     /// Returns the Unix time in microseconds.
     now: fn() -> u64,
+    /// The salt of the log from which the changes are derived.
+    log_salt: Option<u64>,
     state: Mutex<State>,
 }
 
@@ -106,7 +108,16 @@ impl SegmentSet {
             directory,
             limits,
             now,
+            log_salt: None,
             state: Mutex::default(),
+        }
+    }
+
+    /// Marks new segments as derived from the log with this salt, and rejects those of other logs.
+    pub(super) fn of_log(self, salt: u64) -> Self {
+        Self {
+            log_salt: Some(salt),
+            ..self
         }
     }
 
@@ -121,6 +132,12 @@ impl SegmentSet {
         state.next = numbers.last().map_or(0, |last| last + 1);
         for number in numbers {
             let segment = Segment::open(&*self.directory, name_of(number))?;
+            if segment
+                .log_salt()
+                .is_some_and(|salt| Some(salt) != self.log_salt)
+            {
+                return Err(damaged("it belongs to another node or cluster"));
+            }
             state.segments.insert(number, Arc::new(segment));
         }
         let Some(last) = state.segments.last_entry() else {
@@ -267,6 +284,15 @@ impl SegmentSet {
         let number = state.next;
         let made = Segment::create(&*self.directory, name_of(number), state.through, now)?;
         let mut records = Vec::new();
+        if let Some(salt) = self.log_salt {
+            put(
+                &mut records,
+                Kind::Seen,
+                state.through,
+                LOG_NAME,
+                &salt.to_le_bytes(),
+            );
+        }
         // The position at the base stays verifiable when the older files are gone.
         let (index, fingerprint) = state.fingerprint;
         if index == state.through {

@@ -326,3 +326,22 @@ fn a_torn_sector_loses_no_synced_changes() {
         assert_eq!(after(&again, "10").unwrap(), ["11"]);
     }
 }
+
+#[test]
+fn the_segments_of_another_log_are_rejected() {
+    let directory = Arc::<MemBackend>::default();
+    let open = |salt| {
+        let journal = SegmentSet::new(Arc::clone(&directory) as _, LIMITS, clock).of_log(salt);
+        journal.open().map(|()| journal)
+    };
+    // These segments are full, and have no salt.
+    drop(with_fingerprints(&directory, 70 << 10));
+    let mut records = Vec::new();
+    some(&mut records, 21, 1..=1, Kind::Changes);
+    open(1)
+        .unwrap()
+        .append(&mut records, 21, false, false)
+        .unwrap();
+    assert_eq!(after(&open(1).unwrap(), "19").unwrap(), ["20", "21"]);
+    assert!(open(2).is_err());
+}
