@@ -134,6 +134,7 @@ impl Upload {
         let mut held = budget.reserve(announced)?;
         let announced = usize::try_from(announced).unwrap_or_default();
         let mut buffer = Buffer::new(Footprint::of_request(account, 0));
+        let mut may_wait = false;
         while let Some(chunk) = self.next().await? {
             let received = buffer.data.len() + chunk.len();
             if held.turn.is_none() {
@@ -143,12 +144,13 @@ impl Upload {
                 } else {
                     &buffer.data
                 };
-                if let Some(turn) = held.turn.as_ref().filter(|_| !has_baton(start)) {
-                    while !turn.is_due(std::time::Instant::now()) {
-                        Box::pin(tokio::time::sleep(Turn::POLL_INTERVAL)).await;
-                        self.deadline = Instant::now() + self.timeout;
-                    }
-                }
+                may_wait = held.turn.is_some() && !has_baton(start);
+            }
+            // A statement may take the memory while the body arrives.
+            let is_early = |turn: &Turn| !turn.is_due(std::time::Instant::now());
+            while may_wait && held.turn.as_ref().is_some_and(is_early) {
+                Box::pin(tokio::time::sleep(Turn::POLL_INTERVAL)).await;
+                self.deadline = Instant::now() + self.timeout;
             }
             held.grow_to(received)?;
             // Announcing a length costs the client nothing, so it counts only once a quarter has arrived.

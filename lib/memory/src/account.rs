@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::retained::Claim;
 use crate::turn::Queue;
 use crate::{Cause, Charge, Exhausted, Purpose, shortage};
 
@@ -35,6 +36,7 @@ struct Books {
     fixed_bytes: u64,
     charged_bytes: AtomicU64,
     by_purpose: [AtomicU64; Purpose::ALL.len()],
+    promised_to_commits: AtomicU64,
     refusals: AtomicU64,
     queue: Mutex<Queue>,
     process: Arc<Process>,
@@ -120,6 +122,7 @@ impl Account {
             fixed_bytes,
             charged_bytes: AtomicU64::new(0),
             by_purpose: Default::default(),
+            promised_to_commits: AtomicU64::new(0),
             refusals: AtomicU64::new(0),
             queue: Mutex::default(),
             process,
@@ -218,13 +221,14 @@ impl Account {
         let add =
             |sum: &AtomicU64, change: u64| sum.fetch_add(change, Relaxed).wrapping_add(change);
         let change = new.total().wrapping_sub(old.total());
+        let promise = new.promised.wrapping_sub(old.promised);
+        if purpose == Purpose::Commits {
+            add(&self.0.promised_to_commits, promise);
+        }
         [
             add(&self.0.charged_bytes, change),
             self.counter(purpose).map_or(0, |sum| add(sum, change)),
-            add(
-                &self.0.process.promised_bytes,
-                new.promised.wrapping_sub(old.promised),
-            ),
+            add(&self.0.process.promised_bytes, promise),
         ]
     }
 
@@ -250,6 +254,16 @@ impl Account {
                 return Err(refusal);
             }
         }
+    }
+
+    /// Whether work with a [credit](crate::Remedy::Credit) finds `bytes` in the allocator. Only small blocks are sure to fit
+    /// there: those for which the `least` reserve is kept, and the pages of commits.
+    fn is_retained(&self, bytes: u64, least: u64, now: &Headroom) -> bool {
+        let promised_pages = self.0.promised_to_commits.load(Relaxed);
+        shortage::credit_bytes() >= bytes
+            && bytes <= (least - least / 4).saturating_add(promised_pages)
+            && now.available_bytes > least / 4
+            && Claim::take(self).is_some_and(|claim| shortage::search(|| claim.finds(bytes)))
     }
 
     fn try_admit(
@@ -285,7 +299,8 @@ impl Account {
                 (Purpose::Requests, ..SMALL_BYTES) => promised.saturating_add(least / 2),
                 _ => promised.saturating_add(reserve.max(least)),
             };
-            now.available_bytes < needed
+            let missing = needed.saturating_sub(now.available_bytes);
+            missing > 0 && !self.is_retained(missing, least, now)
         };
         let refusal = if of_purpose > purpose.share_of(limit_bytes) {
             refuse(Cause::Share(purpose), limit_bytes)

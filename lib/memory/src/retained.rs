@@ -40,6 +40,23 @@ impl Claim {
         if max_bytes >= MISSED_BYTES.get() {
             return admit(0);
         }
+        let (_blocks, found_bytes) = self.allocate(max_bytes);
+        let admitted = admit(found_bytes.min(max_bytes));
+        if admitted.is_err() && found_bytes < max_bytes {
+            MISSED_BYTES.set(max_bytes);
+        }
+        admitted
+    }
+
+    /// Whether the allocator retains `bytes`.
+    pub(crate) fn finds(&self, bytes: u64) -> bool {
+        // The last step may be the one that has grown the process.
+        let wanted_bytes = bytes + STEP_BYTES;
+        self.allocate(wanted_bytes).1 >= wanted_bytes
+    }
+
+    /// Allocates `max_bytes`, or less if the process grows. Returns the blocks and their size.
+    fn allocate(&self, max_bytes: u64) -> (impl Sized, u64) {
         let available = || self.0.headroom().map_or(0, |now| now.available_bytes);
         let floor_bytes = available().saturating_sub(STEP_BYTES);
         let (mut steps, mut found_bytes) = (Vec::new(), 0);
@@ -51,11 +68,7 @@ impl Claim {
             ));
             found_bytes += STEP_BYTES;
         }
-        let admitted = admit(found_bytes.min(max_bytes));
-        if admitted.is_err() && found_bytes < max_bytes {
-            MISSED_BYTES.set(max_bytes);
-        }
-        admitted
+        (steps, found_bytes)
     }
 }
 

@@ -7,6 +7,7 @@ type Handler = Box<dyn FnMut() -> Remedy>;
 thread_local! {
     static HANDLER: Cell<Option<Handler>> = const { Cell::new(None) };
     static CREDIT_BYTES: Cell<u64> = const { Cell::new(0) };
+    static MAY_SEARCH: Cell<bool> = const { Cell::new(false) };
 }
 
 /// What becomes of a charge whose memory is in use.
@@ -18,7 +19,8 @@ pub enum Remedy {
     /// It is tried again.
     Retry,
     /// It is tried again. For the rest of the work, this many bytes of the process count as part of the reserve, because
-    /// small allocations can reuse them. They never replace the last quarter of the reserve.
+    /// small allocations can reuse them. The last quarter of the reserve is replaced only by memory that the allocator
+    /// is seen to retain.
     Credit(u64),
 }
 
@@ -48,10 +50,17 @@ pub(crate) fn should_retry() -> bool {
     HANDLER.set(Some(handler));
     if let Remedy::Credit(bytes) = remedy {
         CREDIT_BYTES.set(bytes);
+        MAY_SEARCH.set(true);
     }
     remedy != Remedy::Refuse
 }
 
 pub(crate) fn credit_bytes() -> u64 {
     CREDIT_BYTES.get()
+}
+
+/// Runs a search for retained memory. One that fails grows the process, so the next needs a new credit.
+pub(crate) fn search(finds: impl FnOnce() -> bool) -> bool {
+    MAY_SEARCH.set(MAY_SEARCH.get() && finds());
+    MAY_SEARCH.get()
 }

@@ -171,15 +171,27 @@ fn a_charge_waits_for_memory_in_use_but_not_for_too_much() {
     );
 }
 
-#[test]
-fn a_credit_leaves_a_quarter_of_the_reserve_and_ends_with_its_work() {
-    let (account, used) = measured();
-    used.store(200, Relaxed);
-    let fits = |mib| cause(&account, Requests, mib * MIB).is_none();
+fn fits_with_credit(account: &Account, purpose: Purpose, mib: usize) -> bool {
     let mut credit = Some(Remedy::Credit(u64::MAX));
     let once = move || credit.take().unwrap_or(Remedy::Refuse);
-    assert_eq!(on_shortage(once, || [40, 41].map(fits)), [true, false]);
-    assert!(!fits(40));
+    on_shortage(once, || cause(account, purpose, mib * MIB).is_none())
+}
+
+#[test]
+fn a_credit_leaves_a_quarter_of_the_reserve_and_ends_with_its_work() {
+    // The process grows as soon as the search for retained memory begins.
+    let fits = |mib| fits_with_credit(&retaining(3), Requests, mib);
+    assert_eq!([90, 91].map(fits), [true, false]);
+    assert!(cause(&retaining(u64::MAX), Requests, 90 * MIB).is_some());
+}
+
+#[test]
+fn with_a_credit_retained_memory_stands_in_for_small_blocks_only() {
+    let account = retaining(u64::MAX);
+    let fits = |mib| fits_with_credit(&account, Requests, mib);
+    assert_eq!([102, 103].map(fits), [true, false]);
+    assert!(fits_with_credit(&account, Purpose::Commits, 110));
+    assert!(!fits_with_credit(&retaining(40), Purpose::Commits, 110));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The queue of large requests.
 //!
 //! Requests that were all read at once would leave no memory to execute any of them. A large one therefore stays in its
-//! socket until it fits into a share of the limit, together with those before it.
+//! socket until it fits into a share of the memory, together with those before it.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -11,7 +11,7 @@ use crate::{Account, Purpose};
 
 /// A smaller request does not queue.
 const QUEUED_BYTES: u64 = 32 << 10;
-/// The requests in progress take this fraction of the limit. Their execution needs several times as much.
+/// The requests in progress take this fraction of the available memory. Their execution needs several times as much.
 const SHARE_FRACTION: u64 = 32;
 /// How often a request is in memory before its statement starts.
 const COPIES: u64 = 3;
@@ -68,8 +68,12 @@ impl Turn {
     /// Whether the request may be read.
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
+        let available = self
+            .account
+            .headroom()
+            .map_or(u64::MAX, |it| it.available_bytes);
         let mut queue = self.account.queue();
-        let first = queue.first_waiting(self.account.limit_bytes());
+        let first = queue.first_waiting(available.min(self.account.limit_bytes()));
         let Some(first) = first.filter(|first| *first <= self.number) else {
             // Running statements will free what the request lacks, unless they are endless.
             let bytes = queue

@@ -244,6 +244,7 @@ fn raft_options(id: NodeId, options: &Options, store: &Store) -> ferrolite_conse
         drift_ppm: LEASE_DRIFT_PPM,
         jump_ms: raft.heartbeat_ms / 2,
     });
+    raft.tail_cache_bytes = (store.memory.cache_bytes / 8).clamp(1 << 20, raft.tail_cache_bytes);
     raft.trailing_entries = TRAILING_ENTRIES;
     raft
 }

@@ -182,11 +182,15 @@ impl WorkerPermits {
 
     /// Whether the node is small, and statements are queueing for permits or for a write lock.
     pub(crate) fn is_crowded(&self, waiting_writers: usize) -> bool {
-        self.jobs().account.limit_bytes() < SMALL_NODE_BYTES
+        let is_crowded = self.jobs().account.limit_bytes() < SMALL_NODE_BYTES
             && (waiting_writers > 0
                 || [&self.reading, &self.writing]
                     .iter()
-                    .any(|it| !it.state.lock().waiting.is_empty()))
+                    .any(|it| !it.state.lock().waiting.is_empty()));
+        if is_crowded {
+            self.jobs().note_burst();
+        }
+        is_crowded
     }
 
     /// Sets whether statements may start on network threads.

@@ -39,7 +39,7 @@ struct State {
     begun: u64,
     /// The memory that the process used before the first job.
     baseline_bytes: Option<u64>,
-    /// Several jobs have run at once.
+    /// Several jobs have run at once, or statements have queued.
     had_burst: bool,
 }
 
@@ -70,7 +70,7 @@ struct Waited {
     /// The newest job at the first shortage. Later ones are not waited for, because they may never cease to arrive.
     newest: Option<u64>,
     lowest_charged_bytes: Option<u64>,
-    has_credit: bool,
+    credits: u8,
 }
 
 impl Jobs {
@@ -96,6 +96,10 @@ impl Jobs {
             has_output: AtomicBool::new(false),
             waited: Mutex::default(),
         }
+    }
+
+    pub(super) fn note_burst(&self) {
+        self.state.lock().had_burst = true;
     }
 
     fn used_bytes(&self) -> Option<u64> {
@@ -148,15 +152,6 @@ impl Job {
         let others = || state.jobs.iter().filter(|it| *it.0 != self.number);
         let has_rival = others().any(|it| *it.1 == Activity::AwaitsMemory);
         let may_free = others().any(|it| *it.0 <= newest && *it.1 == Activity::Working);
-        if state.had_burst
-            && !has_rival
-            && !may_free
-            && !std::mem::replace(&mut waited.has_credit, true)
-            && let Some((used_bytes, baseline_bytes)) =
-                self.jobs.used_bytes().zip(state.baseline_bytes)
-        {
-            return Remedy::Credit(used_bytes.saturating_sub(baseline_bytes));
-        }
         let charged_bytes = account.charged_bytes();
         let lowest_bytes = waited.lowest_charged_bytes.unwrap_or(u64::MAX);
         if may_free || charged_bytes + PROGRESS_BYTES <= lowest_bytes {
@@ -168,6 +163,20 @@ impl Job {
             _ => READING_GRACE,
         };
         let is_stuck = waited.without_progress >= grace || waited.total >= PATIENCE;
+        // It gets one credit when it is alone, and a last one before it fails.
+        let earned = if is_stuck {
+            2
+        } else {
+            u8::from(!has_rival && !may_free)
+        };
+        if state.had_burst
+            && waited.credits < earned
+            && let Some((used_bytes, baseline_bytes)) =
+                self.jobs.used_bytes().zip(state.baseline_bytes)
+        {
+            waited.credits = earned;
+            return Remedy::Credit(used_bytes.saturating_sub(baseline_bytes));
+        }
         if is_stuck || has_rival && self.gives_way.load(Relaxed) {
             // Under the lock, so that its rival does not give up as well.
             state.jobs.insert(self.number, Activity::Working);
@@ -184,7 +193,9 @@ impl Job {
 
     /// Records that the statement has run on. If it has waited for memory, it has got it.
     pub(super) fn resume(&self) {
-        if self.waited.lock().lowest_charged_bytes.take().is_some() {
+        let mut waited = self.waited.lock();
+        if waited.lowest_charged_bytes.take().is_some() {
+            waited.credits = 0;
             self.set(Activity::Working);
         }
     }

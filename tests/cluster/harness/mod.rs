@@ -16,7 +16,7 @@ mod register;
 
 pub use cluster::Cluster;
 pub use ferrolite_processes::WAIT_TIMEOUT;
-pub use http::exchange;
+pub use http::{exchange, execute_over_websocket};
 pub use load::{Load, Tally};
 pub use node::{Node, ferrolite, finished, program, text};
 pub use raw::RawConnection;

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::task::JoinSet;
 
 use crate::harness::raw::is_done;
-use crate::harness::{Cluster, RawConnection, eventually, exchange};
+use crate::harness::{Cluster, RawConnection, eventually, exchange, execute_over_websocket};
 
 const ROWS: &str = "CREATE TABLE u(a); CREATE TABLE t(id INTEGER PRIMARY KEY, k, note);
     INSERT INTO t SELECT value, value % 97, hex(randomblob(500)) FROM generate_series(1, 3000)";
@@ -22,12 +22,14 @@ async fn run(connection: &mut RawConnection, sql: &str) {
 
 async fn answers_a_burst(limit: &str, options: &[&str]) {
     const STORE: &str = "INSERT INTO u VALUES (zeroblob(3000000))";
-    const STATEMENTS: [&str; 5] = [
+    const STATEMENTS: [&str; 7] = [
         "SELECT k, max(length(note)) FROM t GROUP BY k",
         "SELECT length(group_concat(note)) FROM t",
         "SELECT length(hex(zeroblob(1500000))) FROM t LIMIT 2",
         "SELECT k FROM t WHERE id = 7",
         "INSERT INTO u SELECT length(group_concat(note)) FROM t WHERE id < 1000",
+        "REPLACE INTO u(rowid, a) VALUES (1, zeroblob(3000000))",
+        "REPLACE INTO u(rowid, a) VALUES (1, ?)",
     ];
     let mut cluster = Cluster::with_options(0, options).await;
     let mut node = cluster.add(1);
@@ -44,6 +46,11 @@ async fn answers_a_burst(limit: &str, options: &[&str]) {
     for (nth, sql) in (0..100).zip(STATEMENTS.into_iter().cycle()) {
         let address = node.address.clone();
         clients.spawn(async move {
+            if sql.contains('?') {
+                let response =
+                    execute_over_websocket(&address, "app", sql, &"x".repeat(1_500_000)).await;
+                return assert!(response.contains("response_ok"), "{response}");
+            }
             if nth % 2 == 0 {
                 let mut connection = RawConnection::open_database(&address, "app").await;
                 return run(&mut connection, &format!("BEGIN; {sql}; COMMIT")).await;
@@ -60,7 +67,7 @@ async fn answers_a_burst(limit: &str, options: &[&str]) {
     run(&mut first, STORE).await;
     assert_eq!(
         first.query("SELECT count(*) FROM u").await,
-        Ok(vec![vec![22.into()]])
+        Ok(vec![vec![16.into()]])
     );
 }
 

@@ -90,18 +90,25 @@ pub fn admit_memory(bytes: u64) -> Result<(), LimboError> {
     enforce(|state| state.reserve(bytes))
 }
 
-/// Grows a charge that outlives the current statement to `bytes`, and stops the statement if the account has no room.
+/// Grows a charge that outlives the current statement to `allocated_bytes` and `bytes` more. Stops the statement if the account
+/// has no room.
 pub(crate) fn grow_charge(
     charge: &mut Option<ferrolite_memory::Charge>,
     purpose: ferrolite_memory::Purpose,
+    allocated_bytes: u64,
     bytes: u64,
 ) -> Result<(), LimboError> {
     enforce(|state| {
         let Some(resources) = &state.limits.resources else {
             return Ok(());
         };
-        let charge = charge.get_or_insert_with(|| resources.account().charge(purpose));
-        let grown = charge.grow_to(usize::try_from(bytes).unwrap_or(usize::MAX));
+        let size = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
+        let charge = charge.get_or_insert_with(|| {
+            let mut charge = resources.account().charge(purpose);
+            charge.settle(size(allocated_bytes));
+            charge
+        });
+        let grown = charge.grow_to(size(allocated_bytes + bytes));
         Ok(grown.map_err(Exceeded::from)?)
     })
 }

@@ -133,8 +133,12 @@ impl State {
         if self.limits.resources.is_none() {
             return Ok(());
         }
-        let copies = self.copies();
-        self.reserve((bytes as u64).saturating_mul(copies))
+        let bytes = (bytes as u64).saturating_mul(self.copies());
+        // Once a write has made the copies, they must not count as memory that it may double.
+        if self.run.kind != Stoppable::Anywhere {
+            self.run.meter.expect(bytes);
+        }
+        self.reserve(bytes)
     }
 
     /// Checks that the statement may hold a stored record of which it has read `bytes`, and the copies of its values.

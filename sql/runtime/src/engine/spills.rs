@@ -78,8 +78,8 @@ impl<'a> Spill<'a> {
         // The commit reads the spilled pages in the dirty set, and copies them and the cached ones into frames.
         let dirty = self.spilled.min(interval.max(large_frames(self.view))) + batch;
         let indexes = self.view.indexed_frames() * INDEX_BYTES + self.view.memory_bytes();
-        let bytes = (2 * dirty + batch) * page_size + indexes;
-        budget::grow_charge(charge, Purpose::Commits, bytes)?;
+        let bytes = (2 * dirty + batch) * page_size;
+        budget::grow_charge(charge, Purpose::Commits, indexes, bytes)?;
         if self.is_large() && (self.spilled + batch) / interval > self.spilled / interval {
             forget_spilled(&pager, self.view)?;
         }

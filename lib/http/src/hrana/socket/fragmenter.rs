@@ -20,6 +20,8 @@ pub(super) struct Fragmenter<T> {
     pub(super) connection: BufReader<T>,
     /// A larger frame is left whole, so that the library rejects it by its header.
     max_frame_bytes: u64,
+    /// Is told the size of each acceptable frame before its payload is read.
+    announce: fn(&T, u64),
     /// The incomplete header of the next frame.
     received: Vec<u8>,
     /// The unread part of the current fragment's header.
@@ -31,10 +33,11 @@ pub(super) struct Fragmenter<T> {
 }
 
 impl<T: AsyncRead> Fragmenter<T> {
-    pub(super) fn new(connection: T, max_frame_bytes: usize) -> Self {
+    pub(super) fn new(connection: T, max_frame_bytes: usize, announce: fn(&T, u64)) -> Self {
         Self {
             connection: BufReader::new(connection),
             max_frame_bytes: max_frame_bytes as u64,
+            announce,
             received: Vec::new(),
             header: VecDeque::new(),
             payload_bytes: 0,
@@ -46,7 +49,12 @@ impl<T: AsyncRead> Fragmenter<T> {
         self.received.push(byte);
         match FrameHeader::parse(&mut Cursor::new(&self.received)) {
             Ok(None) => return,
-            Ok(frame) => self.rest = frame,
+            Ok(Some((header, bytes))) => {
+                if bytes <= self.max_frame_bytes {
+                    (self.announce)(self.connection.get_ref(), bytes);
+                }
+                self.rest = Some((header, bytes));
+            }
             // The library reports the error.
             Err(_) => self.header.extend(&self.received),
         }
@@ -139,7 +147,7 @@ mod tests {
             let config = WebSocketConfig::default().max_frame_size(Some(fragment));
             let config = Some(config.read_buffer_size(64));
             let mut client = WebSocketStream::from_raw_socket(near, Role::Client, None).await;
-            let far = Fragmenter::new(far, limit);
+            let far = Fragmenter::new(far, limit, |_, _| ());
             let mut server = WebSocketStream::from_raw_socket(far, Role::Server, config).await;
             let sent = messages.clone();
             tokio::spawn(async move {

@@ -1,17 +1,18 @@
-//! The connection below the WebSocket framing. It charges incomplete messages to the body budget and the memory account, and
-//! records when the client last made progress.
+//! The connection below the WebSocket framing. It charges incomplete messages to the body budget and the memory account, leaves
+//! large ones in the socket until their [turn](Turn), and records when the client last made progress.
 
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use ferrolite_memory::Account;
+use ferrolite_memory::{Account, Turn};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::Instant;
+use tokio::sync::watch;
+use tokio::time::{Instant, Sleep, sleep};
 
 use crate::body_budget::{BodyBudget, Reservation};
 use crate::limits::PACE_BYTES;
@@ -29,6 +30,11 @@ pub(super) struct Meter {
     incomplete: usize,
     held: Option<Reservation>,
     memory: Footprint,
+    /// The place of the incomplete message in the node's queue.
+    pub(super) turn: Option<Turn>,
+    is_queued: bool,
+    /// Has a receiver for each of the socket's open transactions.
+    pub(super) transactions: watch::Sender<()>,
     /// Bytes transferred since the last progress.
     transferred: usize,
     /// When the client last completed a message, or sent or read [`PACE_BYTES`].
@@ -43,9 +49,31 @@ impl Meter {
             budget,
             incomplete: 0,
             held: None,
+            turn: None,
+            is_queued: false,
+            transactions: watch::Sender::new(()),
             transferred: 0,
             progress: Instant::now(),
         }
+    }
+
+    /// Queues the incomplete message if a frame of `bytes` makes it large.
+    pub(super) fn announce(&mut self, bytes: u64) {
+        if self.turn.is_none() {
+            self.turn = Turn::take(&self.account, bytes + self.incomplete as u64);
+            self.is_queued = self.turn.is_some();
+        }
+    }
+
+    /// An open transaction does not wait, because the requests before it may need its lock.
+    fn must_wait(&mut self) -> bool {
+        if self.is_queued {
+            self.progress = Instant::now();
+            let is_early = |turn: &Turn| !turn.is_due(std::time::Instant::now());
+            self.is_queued =
+                self.transactions.receiver_count() == 0 && self.turn.as_ref().is_some_and(is_early);
+        }
+        self.is_queued
     }
 
     /// Returns the footprint of the message.
@@ -97,6 +125,8 @@ impl Meter {
 pub(super) struct Metered {
     pub(super) connection: TokioIo<Upgraded>,
     pub(super) meter: Arc<Mutex<Meter>>,
+    /// Wakes the reader of a queued message.
+    pub(super) pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl AsyncRead for Metered {
@@ -105,6 +135,10 @@ impl AsyncRead for Metered {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        while self.meter.lock().must_wait() {
+            let pause = self.pause.insert(Box::pin(sleep(Turn::POLL_INTERVAL)));
+            ready!(pause.as_mut().poll(context));
+        }
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.connection).poll_read(context, buffer))?;
         let charged = self.meter.lock().receive(buffer.filled().len() - before);

@@ -184,6 +184,10 @@ impl<N: Node> Session<N> {
         }
     }
 
+    pub(super) fn in_transaction(&self) -> bool {
+        self.transaction == Transaction::Open
+    }
+
     /// Closes the session, which rolls back its transaction.
     pub(super) async fn close(&mut self) {
         if let Some(baton) = self.take_baton() {

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ferrolite_memory::Account;
+use ferrolite_memory::{Account, Turn};
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt, StreamExt};
 use hyper::upgrade::Upgraded;
@@ -59,6 +59,7 @@ pub(super) async fn open(
     let metered = Metered {
         connection: TokioIo::new(connection),
         meter: Arc::clone(&meter),
+        pause: None,
     };
     let config = WebSocketConfig::default()
         .read_buffer_size(PACE_BYTES / 2)
@@ -66,20 +67,27 @@ pub(super) async fn open(
         .max_write_buffer_size(2 * FRAGMENT_BYTES)
         .max_message_size(Some(limits.body_bytes))
         .max_frame_size(Some(limits.body_bytes));
-    let fragmenter = Fragmenter::new(metered, limits.body_bytes);
+    let fragmenter = Fragmenter::new(metered, limits.body_bytes, |it, bytes| {
+        it.meter.lock().announce(bytes)
+    });
     let (sink, source) = Socket::from_raw_socket(fragmenter, Role::Server, Some(config))
         .await
         .split();
-    let (outbox, queue) = mpsc::unbounded_channel();
+    let (messages, queue) = mpsc::unbounded_channel();
+    let transactions = meter.lock().transactions.clone();
+    let outbox = Outbox {
+        messages,
+        transactions,
+    };
     let reader = Reader {
         source,
         meter,
         limits: limits.clone(),
         backlog: watch::Sender::new(0),
         is_short_of_memory: false,
-        outbox: Outbox(outbox.clone()),
+        outbox: outbox.clone(),
     };
-    (reader, Writer { sink, queue }, Outbox(outbox))
+    (reader, Writer { sink, queue }, outbox)
 }
 
 /// Discards input until the client disconnects. Unread input would reset the connection and lose the close frame.
@@ -89,6 +97,7 @@ pub(super) async fn linger(reader: Reader, writer: Writer) -> io::Result<u64> {
         .reunite(writer.sink)
         .map_err(|_| io::ErrorKind::NotConnected)?;
     reader.meter.lock().end_message();
+    reader.meter.lock().turn = None;
     let connection = &mut socket.get_mut().connection.get_mut().connection;
     connection.shutdown().await?;
     tokio::io::copy(connection, &mut tokio::io::sink()).await
@@ -99,6 +108,7 @@ pub(super) struct Ticket {
     backlog: watch::Sender<usize>,
     bytes: usize,
     memory: Footprint,
+    _turn: Option<Turn>,
 }
 
 /// A text message.
@@ -145,6 +155,7 @@ impl Reader {
                         backlog: self.backlog.clone(),
                         bytes: 0,
                         memory: Footprint::of_request(&meter.account, 0),
+                        _turn: meter.turn.take(),
                     };
                     self.is_short_of_memory = ticket.memory.admit(JOB_BYTES).is_err();
                     ticket.grow_to(text.len().max(MIN_TICKET_BYTES));
@@ -233,7 +244,11 @@ enum Outgoing {
 
 /// The queue of outgoing messages. Their tickets bound its length.
 #[derive(Clone)]
-pub(super) struct Outbox(mpsc::UnboundedSender<Outgoing>);
+pub(super) struct Outbox {
+    messages: mpsc::UnboundedSender<Outgoing>,
+    /// A stream subscribes while it has an open transaction.
+    pub(super) transactions: watch::Sender<()>,
+}
 
 impl Outbox {
     /// Queues a response. The receiver completes when it has been written.
@@ -249,7 +264,7 @@ impl Outbox {
 
     fn push(&self, message: Outgoing) {
         // Messages for a closed socket are discarded.
-        let _ = self.0.send(message);
+        let _ = self.messages.send(message);
     }
 }
 

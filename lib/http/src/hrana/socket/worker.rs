@@ -73,11 +73,14 @@ impl<N: Node> Worker<N> {
             sleep(CLOSE_TIMEOUT).await;
         };
         let working = async {
+            let mut _transaction = None;
             while let Some(job) = self.next_job().await {
                 if *is_closed.borrow() {
                     return;
                 }
                 let outcome = Box::pin(self.perform(job.work, job.login)).await;
+                _transaction =
+                    (self.session.in_transaction()).then(|| self.outbox.transactions.subscribe());
                 let Reply { json, held, memory } = protocol::response(job.request_id, outcome);
                 // A client that does not read gets no further results.
                 let _ = self.outbox.send(json, job.ticket).await;
