@@ -128,12 +128,29 @@ pub(super) fn concatenates(program: &PreparedProgram) -> bool {
     })
 }
 
-/// Whether a program builds records or calls one that may, other than to drop a table or an index.
+/// Whether a program builds records or calls one that may, other than to drop a table or an index, or to insert given values.
 pub(super) fn builds_records(program: &PreparedProgram) -> bool {
-    instructions(program).any(|it| {
+    // The free pages that an insert reuses still look like the record that they once held.
+    let reads = |it: &Insn| {
         matches!(
             it,
-            Insn::MakeRecord { .. } | Insn::IdxDelete { .. } | Insn::Program { .. }
+            Insn::Column { .. }
+                | Insn::ColumnRange { .. }
+                | Insn::RowData { .. }
+                | Insn::OpenRead { .. }
+                | Insn::VOpen { .. }
+                | Insn::IdxInsert { .. }
+                | Insn::Program { .. }
         )
-    }) && !instructions(program).any(|it| matches!(it, Insn::Destroy { .. }))
+    };
+    let only_inserts = instructions(program).any(|it| matches!(it, Insn::NewRowid { .. }))
+        && !instructions(program).any(reads);
+    !only_inserts
+        && instructions(program).any(|it| {
+            matches!(
+                it,
+                Insn::MakeRecord { .. } | Insn::IdxDelete { .. } | Insn::Program { .. }
+            )
+        })
+        && !instructions(program).any(|it| matches!(it, Insn::Destroy { .. }))
 }
