@@ -184,7 +184,7 @@ impl Database {
         let savepoints = Arc::new(Savepoints::new(Arc::clone(&self.io.view)));
         state.savepoints.get_or_init(|| Arc::clone(&savepoints));
         let client = SessionContext::new(connection, Arc::clone(&running.understood));
-        Ok(Session::new(Arc::clone(self), client, savepoints))
+        Session::new(Arc::clone(self), client, savepoints)
     }
 
     /// Commits a session's schema change, and publishes a [shallow copy](SchemaCopies) of its schema.

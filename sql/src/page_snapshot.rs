@@ -17,7 +17,7 @@ pub struct PageSnapshot {
 
 enum From {
     /// A session with a snapshot.
-    Snapshot(Session),
+    Snapshot(Box<Session>),
     /// The file of a database that the engine cannot read, and that therefore does not change.
     File(Arc<Database>),
 }
@@ -47,7 +47,7 @@ impl Database {
         let pages = u32::try_from(pages)
             .map_err(|_| Error::statement(code::CORRUPT, "the database has an invalid size"))?;
         Ok(PageSnapshot {
-            from: From::Snapshot(session),
+            from: From::Snapshot(Box::new(session)),
             pages,
         })
     }

@@ -95,6 +95,13 @@ impl TreePage {
     pub fn parse(bytes: &[u8], page_no: u32) -> Result<Self, ParseError> {
         parse(bytes, header_offset(page_no)).map_err(ParseError)
     }
+
+    /// Returns the size of the headers, the cell pointers and the cells of the page with this number.
+    #[must_use]
+    pub fn used_bytes(&self, page_no: u32) -> usize {
+        let cells: usize = self.cells.iter().map(|cell| 2 + cell.range.len()).sum();
+        header_offset(page_no) + if self.is_leaf { 8 } else { 12 } + cells
+    }
 }
 
 /// Returns the offset of the b-tree page header. On page 1 it follows the database header.

@@ -19,9 +19,10 @@ pub mod probes;
 pub mod programs;
 pub mod queue;
 pub mod recognition;
+pub mod regions;
 pub mod scans;
 pub mod seeks;
-pub mod session_dependence;
+pub mod sharing;
 pub mod verifier;
 
 pub use limbo_core::PreparedProgram;

@@ -6,9 +6,11 @@
 //!
 //! The engine's own programs rely on registers being NULL at the start. An edit therefore fails only for a defect that
 //! the program did not have before.
+//!
+//! The results of subqueries are [verified](crate::regions::has_stale_read) in all builds.
 
-mod effects;
-mod flow;
+pub(crate) mod effects;
+pub(crate) mod flow;
 pub mod stages;
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,6 @@
 
 mod calls;
 pub mod flushing;
-mod last_rowid;
+pub mod last_rowid;
 pub(crate) mod rows;
 pub mod statements;

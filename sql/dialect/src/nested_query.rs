@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use ferrolite_sql_corrections::compat::upsert_subquery;
+use ferrolite_sql_corrections::workarounds::evaluation::safe_plan;
 use ferrolite_sql_runtime::context::{self, temporary};
 use ferrolite_sql_runtime::virtual_tables::State;
 use ferrolite_sql_syntax::ast::from_clause;
@@ -37,12 +38,14 @@ pub(crate) fn prepare(session: &SessionContext, sql: &str) -> Result<Option<Stat
         let (program, pager) = (program.bind(Arc::clone(connection)), connection.get_pager());
         return Ok(Some(Statement::new(program, pager, QueryMode::Normal, 0)));
     }
-    Ok(compile(session, sql)?.inspect(|statement| {
-        context::with_queries(|programs| {
-            programs.truncate(MAX_PROGRAMS - 1);
-            programs.push(Arc::clone(statement.get_program().prepared()));
-        });
-    }))
+    Ok(
+        safe_plan::with_fallback(|| compile(session, sql))?.inspect(|statement| {
+            context::with_queries(|programs| {
+                programs.truncate(MAX_PROGRAMS - 1);
+                programs.push(Arc::clone(statement.get_program().prepared()));
+            });
+        }),
+    )
 }
 
 fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
@@ -81,6 +84,10 @@ fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
 
 /// Compiles a statement on a shadow table or on external content. Only a view or a virtual table needs the rules.
 pub(crate) fn for_virtual_table(connection: &Arc<Connection>, sql: &str) -> Result<Statement> {
+    safe_plan::with_fallback(|| compile_for_table(connection, sql))
+}
+
+fn compile_for_table(connection: &Arc<Connection>, sql: &str) -> Result<Statement> {
     if let Some(session) = State::of(connection)?.session.get().and_then(Weak::upgrade)
         && let (Some(Cmd::Stmt(mut stmt @ Stmt::Select(_))), _) = stages::parse(sql, None)?
         && let mut info = StatementInfo::default()

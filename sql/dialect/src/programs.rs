@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ferrolite_sql_bytecode::programs::{self, Handle};
 use ferrolite_sql_corrections::rules as corrections;
+use ferrolite_sql_corrections::workarounds::evaluation::safe_plan;
 use ferrolite_sql_optimizer::rules as optimizations;
 use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -21,6 +22,11 @@ pub(crate) fn adjust<S: Handle>(
     trace: Option<&Trace>,
 ) -> Result<S> {
     let program = Arc::clone(statement.get().get_program().prepared());
+    if statement.get().get_query_mode() != QueryMode::Normal {
+        // This selects the plan that would run.
+        drop(safe_plan::verify(&program));
+        return Ok(statement);
+    }
     let connection = &Arc::clone(&statement.get().get_program().connection);
     let input = |features, program| {
         let mut compiled = Compiled::new(program, features, connection, trace);
@@ -29,7 +35,7 @@ pub(crate) fn adjust<S: Handle>(
     };
     let applies = may_edit(input(ProgramFeatures::of(&program), program), info)
         || trace.is_some_and(Trace::forces);
-    if !applies || statement.get().get_query_mode() != QueryMode::Normal {
+    if !applies {
         return Ok(statement);
     }
     programs::with_program(statement, |program| {

@@ -4,6 +4,7 @@
 //! query that a rule prepares. If another session commits a schema change at that time, the program passes for current,
 //! although its rewrites belong to the old schema. It might contain the old definition of a view, for example.
 
+use ferrolite_sql_corrections::workarounds::evaluation::safe_plan;
 use ferrolite_sql_runtime::context::SessionContext;
 
 /// A statement may take longer to compile than the interval between another session's schema changes.
@@ -19,7 +20,7 @@ pub fn with_stable_schema<T>(client: &SessionContext, mut compile: impl FnMut() 
     loop {
         client.connection.maybe_update_schema();
         let before = version();
-        let compiled = compile();
+        let compiled = safe_plan::with_fallback(&mut compile);
         if version() == before {
             return compiled;
         }

@@ -6,8 +6,9 @@
 //!
 //! The engine's strings are always UTF-8, so it replaces or drops those bytes. The statement fails at the conversion, whether
 //! the result would be stored, converted further or compared. A conversion is allowed only if its [use](uses) cannot tell the
-//! difference. Queries are not checked.
+//! difference. Queries are not checked. The exception is `||`, whose result is [stored](stored) as a blob with SQLite's bytes.
 
+mod stored;
 mod uses;
 
 use std::cell::Cell;
@@ -60,7 +61,7 @@ impl Check {
 #[derive(Clone, Copy)]
 pub(crate) enum Treatment {
     Checked(Check, Span),
-    /// A concatenation of which only the bytes are used, so that it can return a blob.
+    /// A concatenation of which only the bytes are used or stored, so that it can return a blob.
     Binary,
 }
 
@@ -80,11 +81,15 @@ pub(crate) fn treatments(program: &PreparedProgram) -> Vec<Option<Treatment>> {
         return Vec::new();
     }
     let uses = Uses::of(program);
+    let stored = stored::Stored::of(program, &uses);
     let treatment = |(address, instruction)| match uses.of_result(program, address) {
         used if used.is_bytes() && is_concat(instruction) => Some(Treatment::Binary),
         Use::Harmless | Use::HarmlessBytes => None,
         Use::Match if uses::keeps_characters(instruction) => None,
         _ if !may_store => None,
+        _ if stored.is_in_row(instruction) => Some(Treatment::Binary),
+        _ if stored.is_passed_on(instruction) => check(instruction, program)
+            .map(|(_, span)| Treatment::Checked(Check(check_mixed_concat), span)),
         _ => check(instruction, program).map(|(run, span)| Treatment::Checked(Check(run), span)),
     };
     programs::instructions(program)
@@ -202,6 +207,14 @@ fn check_concat<const REVERSED: bool>(arguments: Arguments<'_>) -> Result {
         is_invalid,
         "|| converts blobs to text; write CAST(a || b AS BLOB)",
     )
+}
+
+/// Two blobs are joined to the same bytes in every statement.
+fn check_mixed_concat(arguments: Arguments<'_>) -> Result {
+    match ends(arguments) {
+        [Value::Blob(_), Value::Blob(_)] => Ok(()),
+        _ => check_concat::<false>(arguments),
+    }
 }
 
 fn check_code_points(arguments: Arguments<'_>) -> Result {

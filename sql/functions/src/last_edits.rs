@@ -1,4 +1,4 @@
-//! The last edits of a program. They convert and check the values that it stores, and bound its memory.
+//! The last edits of a program. They convert and check the values that it stores, bound its memory, and defer its subqueries.
 //!
 //! They move instructions that other edits recognize, so no edit may follow them.
 
@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use ferrolite_sql_bytecode::PreparedProgram;
 use ferrolite_sql_bytecode::programs::{self, Handle};
+use ferrolite_sql_bytecode::regions::first_use;
 use limbo_core::{Connection, QueryMode};
 
 use super::arguments::Result;
@@ -23,6 +24,7 @@ pub fn apply<S: Handle>(statement: S) -> Result<S> {
     let connection = Arc::clone(&program.connection);
     let is_needed = |it: &PreparedProgram| {
         computed_keys::is_needed(it)
+            || !first_use::marked(it).is_empty()
             || hash_tables::is_needed(it)
             || temporary_commit::is_needed(it)
             || exact_reals::is_needed(it, &connection)
@@ -49,5 +51,6 @@ pub fn edit(
     exact_reals::edit(program, connection, columns)?;
     computed_keys::edit(program, connection)?;
     hash_tables::edit(program, connection)?;
-    temporary_commit::edit(program, connection)
+    temporary_commit::edit(program, connection)?;
+    first_use::edit(program)
 }

@@ -27,7 +27,6 @@ mod guards;
 pub mod invalid_text;
 pub mod json;
 pub mod last_edits;
-pub(crate) mod last_insert_rowid;
 pub mod library;
 pub mod like;
 pub mod min_max_row;
@@ -141,6 +140,31 @@ pub fn is_aggregate(name: &str, arguments: usize) -> bool {
     ) || added_aggregate(name).is_some()
 }
 
+/// Whether a function fails for some values, or may have effects. The limit for the size of values does not count.
+pub fn can_fail(name: &str, arguments: usize) -> bool {
+    const PREFIXES: [&str; 10] = [
+        "->",
+        "abs",
+        "json",
+        "load_extension",
+        "randomblob",
+        "regexp",
+        "time_",
+        "unistr",
+        "vector",
+        "zeroblob",
+    ];
+    let is = |other: &str| name.eq_ignore_ascii_case(other);
+    let begins = |prefix: &&str| {
+        name.get(..prefix.len())
+            .is_some_and(|it| it.eq_ignore_ascii_case(prefix))
+    };
+    PREFIXES.iter().any(begins) && !is("json_valid") && !is("json_error_position")
+        || arguments == 3 && is("like")
+        || application::find(name).is_some()
+        || library::exists(name)
+}
+
 /// Resolves a function name for the engine.
 pub fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
     // The planner finds an added aggregate among the registered functions. The result here only classifies the call: any
@@ -165,9 +189,6 @@ fn resolve_built_in(name: &str, arguments: usize) -> Result<Option<Func>, LimboE
     let mut own = OWN_FUNCTIONS.iter();
     if let Some(own) = own.find(|own| own.eq_ignore_ascii_case(name)) {
         return Ok(Some(Func::Dialect((*own).to_owned())));
-    }
-    if arguments == 0 && name.eq_ignore_ascii_case(last_insert_rowid::FUNCTION) {
-        return Ok(Some(Func::Dialect(last_insert_rowid::FUNCTION.to_owned())));
     }
     if arguments == 0 && name.eq_ignore_ascii_case(total_changes::FUNCTION) {
         return Ok(Some(Func::Dialect(total_changes::FUNCTION.to_owned())));
@@ -232,9 +253,6 @@ fn execute_own(
             return Ok(Value::Null);
         }
         _ => {}
-    }
-    if name == last_insert_rowid::FUNCTION {
-        return last_insert_rowid::execute(connection);
     }
     call(name, arguments)
         .or_else(|| library::execute(connection, name, arguments))

@@ -3,7 +3,6 @@
 pub(crate) mod adjacent_duplicates;
 pub(crate) mod build;
 pub(crate) mod columns;
-pub(crate) mod defer_subqueries;
 pub(crate) mod in_existing_index;
 pub(crate) mod in_to_exists;
 pub(crate) mod keep_correlated_exists;

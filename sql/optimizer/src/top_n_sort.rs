@@ -9,7 +9,7 @@
 //! row that does not sort before the bound is skipped. After each batch of further rows, the sorter is
 //! [truncated](emit) to its first N rows, which tightens the bound.
 //!
-//! A row is skipped as soon as its keys are known, before its other columns and [their subqueries](subqueries) are
+//! A row is skipped as soon as its keys are known, before its other columns and their subqueries are
 //! evaluated. If the [first key](first_key) is a column, it is also tested before the tables that are joined to its own.
 //!
 //! Rows that exceed the sorter's buffer are [held in memory](ferrolite_sql_runtime::budget::held_files) as far as the statement's budget
@@ -17,10 +17,9 @@
 
 mod emit;
 mod first_key;
-pub(crate) mod flow;
+mod flow;
 mod sort;
 mod stream;
-pub(crate) mod subqueries;
 
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::instructions;
@@ -50,17 +49,16 @@ pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
     let (flow, exits) = (Flow::of(program), Exit::all(program));
     let sorts = (0..programs::len(program)).filter_map(|address| {
         let sort = Sort::ending_at(&flow, address)?;
-        let deferred = subqueries::deferrable(&flow, sort.start, sort.filter..sort.insert);
         let stream = exits
             .iter()
             .rev()
             .find_map(|exit| Stream::of(&flow, &sort, exit));
-        Some((deferred, first_key::find(&flow, &sort), stream, sort))
+        Some((first_key::find(&flow, &sort), stream, sort))
     });
-    for (deferred, first_key, stream, sort) in sorts.collect::<Vec<_>>() {
+    for (first_key, stream, sort) in sorts.collect::<Vec<_>>() {
         let mut exits = exits.iter().filter(|it| it.sorter == sort.sorter.cursor_id);
         if stream.is_some() || sort.is_unlimited {
-            let stream = stream.map(|it| it.edit(program, &sort, &deferred));
+            let stream = stream.map(|it| it.edit(program, &sort));
             let kept = stream.transpose()?.flatten();
             exits
                 .filter(|it| Some(it.address()) != kept)
@@ -70,7 +68,7 @@ pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
         let emitter = Emitter::new(program, &sort);
         let has_exit = exits.clone().next().is_some();
         emitter.reset(program, has_exit)?;
-        emitter.filter(program, &deferred, call)?;
+        emitter.filter(program, call)?;
         exits.try_for_each(|exit| emitter.end_loop(program, exit))?;
         // A row that is skipped would not reach the exit.
         if let Some(key) = first_key.filter(|_| !has_exit) {

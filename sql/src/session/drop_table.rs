@@ -132,7 +132,7 @@ impl Session {
             .unwrap_or(0);
         // The engine's total includes the rows that foreign key actions change.
         let (step, total) = self.uncounted(|| (self.run(statement), self.total_changes()));
-        step.inspect(|_| self.set_counters(rows, total + rows))
+        step.inspect(|_| self.set_changes(rows, total + rows))
     }
 
     /// Deletes the rows of a table, and runs the statement that drops it.
@@ -185,8 +185,8 @@ impl Session {
             return Err(error);
         }
         dropped.inspect(|_| match deletes {
-            ImplicitDelete::Absent => self.set_counters(changes, total),
-            ImplicitDelete::Skipped => self.set_counters(0, total),
+            ImplicitDelete::Absent => self.set_changes(changes, total),
+            ImplicitDelete::Skipped => self.set_changes(0, total),
             ImplicitDelete::AllRows => {}
         })
     }

@@ -1,5 +1,7 @@
 //! Running a [`Statement`] to its next row, and cleaning up after one that has failed.
 
+use std::sync::atomic::Ordering;
+
 use ferrolite_sql_dialect::{self as dialect, ViewTriggers};
 use ferrolite_sql_functions::invalid_text;
 use ferrolite_sql_runtime::budget;
@@ -73,11 +75,14 @@ impl Session {
         let is_first = statement.inner.row().is_none();
         let was_open = self.in_transaction();
         if is_first {
+            if statement.has_session_state() {
+                self.has_private_state.store(true, Ordering::Relaxed);
+            }
+            if !self.defers_savepoint(statement) {
+                self.open_pending_savepoints()?;
+            }
             self.match_schema_to_snapshot(statement.kind, || self.budget.has_allowance())?;
-            budget::unstoppable(|| {
-                self.before(statement)?;
-                self.keep_last_rowid(statement)
-            })?;
+            budget::unstoppable(|| self.before(statement))?;
             self.begin_run(statement, was_open)?;
         }
         let is_query =
@@ -95,7 +100,10 @@ impl Session {
         let last_rowid = keeps_rowid.then(|| self.last_insert_rowid());
         let result = if is_query {
             let _nested = was_open.then(|| Nested::query(&self.connection));
+            // The engine resets the count after some errors.
+            let changes = self.changes();
             self.advance(statement)
+                .inspect_err(|_| self.restore_changes(changes))
         } else if statement.kind == Kind::Attach {
             self.attach_or_detach(statement)
         } else if let Some(id) = statement.findings.attached.home
@@ -115,9 +123,7 @@ impl Session {
         };
         let result = result.and_then(|step| self.confirm(statement, step, is_first));
         if let Some(last_rowid) = last_rowid {
-            self.client.last_rowid.hide(&self.connection, last_rowid);
-        } else if statement.kind == Kind::Insert && self.connection.changes() > 0 {
-            self.client.last_rowid.show();
+            self.set_last_rowid(last_rowid);
         }
         if !matches!(result, Ok(Step::Row)) {
             budget::unstoppable(|| self.after(statement));
@@ -187,17 +193,6 @@ impl Session {
         if let Err(error) = begun.and_then(|()| self.connection.execute("ROLLBACK")) {
             log::warn!(error:%; "a session could not be reset after a failed transaction");
         }
-    }
-
-    /// Only the engine's last rowid shows whether an upsert has inserted, so that value must be correct beforehand.
-    fn keep_last_rowid(&self, statement: &Statement) -> Result<(), Error> {
-        let last_rowid = &self.client.last_rowid;
-        let may_update = statement.kind == Kind::Insert && statement.marks.conflict;
-        if !may_update || statement.findings.corrections.keeps_rowid || !last_rowid.is_hidden() {
-            return Ok(());
-        }
-        let rowid = self.last_insert_rowid();
-        self.restore_counters(rowid, self.changes(), self.total_changes())
     }
 
     fn run_view_trigger_ddl(&self, triggers: &ViewTriggers, kind: Kind) -> Result<Step, Error> {
@@ -321,7 +316,7 @@ impl Session {
     }
 
     fn step_engine(&self, statement: &mut Statement) -> Result<StepResult, LimboError> {
-        if statement.inner.row().is_some() && !statement.marks.observes {
+        if statement.inner.row().is_some() && !statement.observes_session() {
             return statement.inner.step();
         }
         // The engine recompiles a statement at its start if the schema has changed.

@@ -20,13 +20,6 @@ const BYTES_PER_TOKEN: u64 = 256;
 const TEXT_COPIES: u64 = 6;
 const NAME_COPIES: u64 = 24;
 
-/// The session's counters at the start of a statement.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Counters {
-    changes: i64,
-    pub(super) total_changes: i64,
-}
-
 impl Session {
     /// Sets the limits of all following statements.
     pub fn set_limits(&self, limits: Limits) {
@@ -114,10 +107,9 @@ impl Session {
     /// Returns whether `statement`, which a limit has stopped, can be run again as if it had never begun.
     #[must_use]
     pub fn may_restart(&self, statement: &mut Statement) -> bool {
-        // A stopped write does not restore the last rowid, and a function may have had effects.
+        // A function may have had effects.
         !(self.is_aborted()
             || statement.is_transaction_control()
-            || statement.marks.observes && statement.writes()
             || statement.may_block(&self.functions))
     }
 
@@ -188,10 +180,9 @@ impl Session {
         };
         let may_restart = kind != Stoppable::Never && self.budget.has_allowance();
         let is_temporary = statement.writes_temporary();
-        // The last rowid cannot be restored, a deletion from a self-referencing table is recompiled without a statement
+        // A deletion from a self-referencing table is recompiled without a statement
         // journal, and only an ordinary statement is given one below.
-        let cannot_restart = statement.marks.observes
-            || statement.findings.tree.is_some()
+        let cannot_restart = statement.findings.tree.is_some()
             || in_transaction && (is_temporary || !statement.is_ordinary());
         if may_restart && cannot_restart {
             return Err(Error::AllowanceExceeded);
@@ -211,10 +202,7 @@ impl Session {
                 .and_then(|()| self.temporary_wal.writing(program))
                 .map_err(|error| self.database.explain(error))?;
         }
-        statement.counters = Counters {
-            changes: self.changes(),
-            total_changes: self.total_changes(),
-        };
+        statement.counters = self.counters();
         Ok(kind)
     }
 
@@ -270,6 +258,6 @@ impl Session {
         if !in_transaction || !is_undone {
             self.end_in_engine();
         }
-        self.set_counters(statement.counters.changes, statement.counters.total_changes);
+        self.set_counters(statement.counters);
     }
 }

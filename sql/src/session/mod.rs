@@ -8,6 +8,7 @@
 
 mod attach;
 mod change_counts;
+mod client_state;
 mod drop_table;
 mod execution;
 mod limits;
@@ -34,6 +35,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
 
+use ferrolite_sql_corrections::virtual_table_writes::last_rowid;
 use ferrolite_sql_dialect::SessionContext;
 use ferrolite_sql_functions::application::Functions;
 use ferrolite_sql_runtime::budget::Budget;
@@ -53,6 +55,8 @@ use crate::database::Database;
 use settings::Versions;
 
 pub use attach::AttachedDatabase;
+pub use change_counts::Counters;
+pub use client_state::ClientState;
 pub use ferrolite_sql_runtime::step::Step;
 pub use reuse::parse_decimal;
 pub(crate) use schema_memory::Footprint;
@@ -68,6 +72,9 @@ pub struct Session {
     functions: FunctionSet,
     cache: Share,
     savepoints: Arc<Savepoints>,
+    pending_savepoints: Mutex<Vec<String>>,
+    last_rowid: &'static last_rowid::Setter,
+    has_private_state: AtomicBool,
     budget: Arc<Budget>,
     /// The budget's limit for values, which each step needs.
     max_value_bytes: AtomicUsize,
@@ -99,10 +106,13 @@ impl Session {
         database: Arc<Database>,
         client: Arc<SessionContext>,
         savepoints: Arc<Savepoints>,
-    ) -> Self {
+    ) -> Result<Self, Error> {
         let session = Self {
             cache: database.share(),
             savepoints,
+            pending_savepoints: Mutex::default(),
+            last_rowid: last_rowid::Setter::get()?,
+            has_private_state: AtomicBool::new(false),
             budget: Arc::default(),
             max_value_bytes: AtomicUsize::new(0),
             temporary_journal_lost: AtomicBool::new(false),
@@ -121,7 +131,7 @@ impl Session {
             abandoned: false,
         };
         session.set_limits(session.database.limits());
-        session
+        Ok(session)
     }
 
     /// Replaces the session's functions with those that [`Functions::with`] has returned. Statements that are already

@@ -6,7 +6,7 @@ use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::guard::{self, Inspected, Kind, Marks};
 
-use super::{Session, Statement, limits};
+use super::{Session, Statement};
 use crate::parameters;
 
 impl Session {
@@ -125,7 +125,7 @@ impl Session {
                 pragma: None,
                 findings,
                 shape: None,
-                counters: limits::Counters::default(),
+                counters: super::Counters::default(),
                 largest_parameter_bytes: 0,
                 retained: None,
                 columns: None,

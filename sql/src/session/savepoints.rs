@@ -1,8 +1,13 @@
 //! The session's part in keeping [savepoints](ferrolite_sql_runtime::engine::savepoints) cheap.
+//!
+//! The engine takes the snapshot at SAVEPOINT, so a following write could not wait for other writers. Before the transaction has a
+//! snapshot, savepoints therefore remain *pending*, and are opened by the next other statement.
 
 use ferrolite_sql_bytecode::{Insn, programs};
 use ferrolite_sql_runtime::budget::{self, Exceeded};
 use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_text::literal;
 use ferrolite_sql_text::transaction::Control;
 
 use super::{Session, Statement, Step};
@@ -10,8 +15,45 @@ use super::{Session, Statement, Step};
 /// A statement is assumed to change this many pages, and another for every [`INSTRUCTIONS_PER_PAGE`].
 const PAGES_PER_STATEMENT: u64 = 4;
 const INSTRUCTIONS_PER_PAGE: u64 = 8;
+/// Opening pending savepoints cannot be interrupted.
+const MAX_PENDING: usize = 64;
 
 impl Session {
+    /// Whether a statement is a SAVEPOINT that may remain pending.
+    pub(super) fn defers_savepoint(&self, statement: &Statement) -> bool {
+        statement.kind == Kind::Control
+            && !self.has_write_lock()
+            && !self.has_snapshot()
+            && self.pending_savepoints.lock().len() < MAX_PENDING
+            && matches!(
+                Control::of(statement.inner.get_sql()),
+                Some((Control::Savepoint(_), _))
+            )
+    }
+
+    pub(super) fn open_pending_savepoints(&self) -> Result<(), Error> {
+        let names = std::mem::take(&mut *self.pending_savepoints.lock());
+        if names.is_empty() || self.connection.get_auto_commit() {
+            return Ok(());
+        }
+        let open = || {
+            if self.savepoints().outermost().is_some() {
+                // An empty transaction has taken its place.
+                self.connection.execute("COMMIT")?;
+            }
+            self.connection.maybe_update_schema();
+            names.iter().try_for_each(|it| {
+                self.connection
+                    .execute(format!("SAVEPOINT {}", literal::identifier(it)))
+            })
+        };
+        budget::unstoppable(open).map_err(|error| {
+            self.end_in_engine();
+            self.transaction.lose(None);
+            self.database.explain(error)
+        })
+    }
+
     /// Runs SAVEPOINT, RELEASE or ROLLBACK TO.
     pub(super) fn control_savepoint(&self, statement: &mut Statement) -> Result<Step, Error> {
         let sql = statement.inner.get_sql();
@@ -25,12 +67,20 @@ impl Session {
             return self.advance(statement);
         }
         match Control::of(sql) {
-            Some((Control::Savepoint(_), _)) => {
+            Some((Control::Savepoint(name), _)) => {
                 if let Some(resources) = self.budget.limits().resources {
                     let charged = self.savepoints.charge(resources.account());
                     charged.map_err(Exceeded::from)?;
                 }
-                self.advance(statement)
+                if !self.defers_savepoint(statement) {
+                    return self.advance(statement);
+                }
+                if self.connection.get_auto_commit() {
+                    self.pending_savepoints.lock().clear();
+                    self.connection.execute("BEGIN")?;
+                }
+                self.pending_savepoints.lock().push(name);
+                Ok(Step::Done)
             }
             Some((Control::RollbackTo(_), _)) => self
                 .savepoints

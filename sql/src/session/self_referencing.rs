@@ -57,6 +57,7 @@ impl Session {
         }
         let keeps_changes = matches!(left, Ok(Orphans::None));
         if !keeps_changes {
+            self.set_counters(statement.counters);
             self.roll_back_to("ferrolite_tree")?;
             if let Ok(Orphans::Left(now)) = left
                 && tree

@@ -1,5 +1,6 @@
 //! Execution of PRAGMA statements, and the session state that they set.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ferrolite_sql_dialect as dialect;
@@ -20,6 +21,8 @@ pub(super) struct Versions {
     not_others: u64,
     /// The total number of commits when the session received the write lock.
     at_lock: u64,
+    /// The client has read the counter.
+    pub(super) is_watched: AtomicBool,
 }
 
 impl Versions {
@@ -28,6 +31,7 @@ impl Versions {
             first: 1,
             not_others: commits,
             at_lock: commits,
+            is_watched: AtomicBool::new(false),
         }
     }
 
@@ -117,7 +121,10 @@ impl Session {
         }
         let plan = {
             let settings = self.client.settings();
-            Plan::new(sql, &pragma, &settings, || self.data_version())?
+            Plan::new(sql, &pragma, &settings, || {
+                self.versions.is_watched.store(true, Ordering::Relaxed);
+                self.data_version()
+            })?
         };
         let kind = if plan.reports {
             Kind::Query

@@ -9,7 +9,7 @@ use std::num::NonZero;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-use ferrolite_sql_bytecode::{PreparedProgram, scans, session_dependence};
+use ferrolite_sql_bytecode::{PreparedProgram, scans, sharing};
 use ferrolite_sql_corrections::virtual_table_writes::statements::Write;
 use ferrolite_sql_dialect::{Described, StatementInfo};
 use ferrolite_sql_runtime::context::functions::FunctionSet;
@@ -21,7 +21,7 @@ use ferrolite_sql_runtime::virtual_tables::stand_in;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::{MAIN_DB_ID, QueryMode, StatementStatusCounter, TEMP_DB_ID};
 
-use super::limits::Counters;
+use super::Counters;
 use super::settings::Pragma;
 
 /// A prepared statement of a [`Session`](super::Session).
@@ -55,7 +55,8 @@ pub(super) struct Shape {
     pub(super) scans: bool,
     /// It writes to a virtual table, whose work has no bound even for one row.
     pub(super) writes_virtual: bool,
-    depends_on_session: OnceLock<bool>,
+    may_share: OnceLock<bool>,
+    observes_session: OnceLock<bool>,
     may_block: OnceLock<bool>,
     bytes: OnceLock<usize>,
 }
@@ -103,7 +104,8 @@ impl Statement {
             needs_journal: self.marks.returning || transaction::needs_journal(program),
             scans: scans::has_full_scan(program),
             writes_virtual: self.findings.has_virtual_tables && stand_in::is_used(program),
-            depends_on_session: OnceLock::new(),
+            may_share: OnceLock::new(),
+            observes_session: OnceLock::new(),
             may_block: OnceLock::new(),
             bytes: OnceLock::new(),
             program: Arc::clone(program),
@@ -218,21 +220,42 @@ impl Statement {
     #[must_use]
     pub fn is_shareable(&self) -> bool {
         matches!(self.kind, Kind::Insert | Kind::Change)
-            && self.marks == Marks::default()
+            && !self.marks.returning
             && self.findings.corrections.table_write != Some(Write::Command)
+            // The session runs further programs for these.
+            && self.findings.tree.is_none()
+            && !self.findings.has_deferred_actions
+            && self.has_shareable_program()
+    }
+
+    fn has_shareable_program(&self) -> bool {
+        let program = self.inner.get_program().prepared();
+        let examine =
+            || self.inner.get_query_mode() == QueryMode::Normal && sharing::may_share(program);
+        match self
+            .shape
+            .as_ref()
+            .filter(|it| Arc::ptr_eq(&it.program, program))
+        {
+            Some(shape) => *shape.may_share.get_or_init(examine),
+            None => examine(),
+        }
+    }
+
+    /// Whether the statement reads the counters of its session, also through a view.
+    pub(super) fn observes_session(&mut self) -> bool {
+        let shape = self.shape();
+        *shape
+            .observes_session
+            .get_or_init(|| sharing::observes_session(&shape.program))
     }
 
     /// Returns whether the statement is a query whose result is the same in every session that has the default settings
     /// and no temporary objects. The answer can change when the statement is compiled for a new schema.
     pub fn is_shareable_query(&mut self) -> bool {
         let is_query = self.kind == Kind::Query && self.pragma.is_none();
-        if !is_query || self.marks != Marks::default() || self.needs_write_lock() {
-            return false;
-        }
-        let shape = self.shape();
-        !*shape
-            .depends_on_session
-            .get_or_init(|| session_dependence::depends_on_session(&shape.program))
+        self.shape();
+        is_query && !self.needs_write_lock() && self.has_shareable_program()
     }
 
     /// Returns whether the statement is an INSERT or REPLACE into a table with rowids, and may therefore set the
@@ -255,8 +278,7 @@ impl Statement {
             && !writes_virtual
             && !transaction::calls(program)
             && !transaction::counts_children(program)
-            && !transaction::has_fail_clause(program)
-            && !session_dependence::depends_on_session(program)
+            && sharing::may_share(program)
     }
 
     /// Returns whether the statement may depend on its session's history or affect later statements: it reads the last

@@ -101,6 +101,11 @@ impl Session {
             return Err(error);
         };
         statement.inner.reset_best_effort();
+        self.set_counters(statement.counters);
+        if self.budget.has_allowance() {
+            // The retry has another program, and scans whole tables.
+            return Err(Error::AllowanceExceeded);
+        }
         let is_autocommit = self.connection.get_auto_commit();
         let is_asked = |child: &BTreeTable, key: &ForeignKey| {
             let mut tables = tables.iter();
@@ -183,6 +188,7 @@ impl Session {
                     return Err(error);
                 }
                 statement.inner.reset()?;
+                self.set_counters(statement.counters);
                 self.run_deferred(statement, &is_asked)?;
             }
             Ok(())
@@ -194,6 +200,7 @@ impl Session {
             return checked;
         }
         if checked.is_err() {
+            self.set_changes(0, statement.counters.total_changes);
             statement.inner.reset_best_effort();
             self.roll_back_to("ferrolite_mend")?;
         }

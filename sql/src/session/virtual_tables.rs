@@ -78,7 +78,7 @@ impl Session {
         {
             let run = std::mem::take(&mut *state.run.lock());
             statement.next_slice = run.next_slice.map(Slice);
-            self.set_counters(run.rows, self.total_changes() + run.rows);
+            self.set_changes(run.rows, self.total_changes() + run.rows);
         }
     }
 

@@ -276,3 +276,16 @@ fn introspection_follows_the_schema() {
         statement.reset().unwrap();
     }
 }
+
+#[test]
+fn a_request_for_another_layout_gets_the_value_that_applies() {
+    play(
+        "PRAGMA journal_mode = DELETE => wal
+        PRAGMA locking_mode = EXCLUSIVE => normal
+        PRAGMA page_size = 8192
+        PRAGMA auto_vacuum = FULL
+        PRAGMA page_size => 4096
+        PRAGMA auto_vacuum => 0
+        PRAGMA secure_delete = ON => !not authorized",
+    );
+}

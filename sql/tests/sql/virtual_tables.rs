@@ -322,3 +322,23 @@ fn a_few_slow_rows_can_be_interrupted() {
     session.interrupt_when(|| true);
     assert_eq!(session.step(&mut statement), Err(Error::Interrupted));
 }
+
+#[test]
+fn a_definition_keeps_its_quotes() {
+    const REST: &str = r#"using FTS5('a' UNINDEXED, /* 5%27 */ content="it's")"#;
+    const TEXT: &str = "SELECT sql FROM sqlite_schema WHERE rootpage = 0";
+    let (directory, database, mut session) = open();
+    let create = format!("CREATE VIRTUAL TABLE HOUSING {REST}");
+    run_all(&mut session, &[r#"CREATE TABLE "it's"(a)"#, &create]);
+    drop(session);
+    let mut session = reopened(&directory, &database).connect().unwrap();
+    assert_eq!(run(&mut session, TEXT).unwrap(), create);
+    run_all(
+        &mut session,
+        &["ALTER TABLE housing RENAME TO f", "SELECT * FROM f"],
+    );
+    assert_eq!(
+        run(&mut session, TEXT).unwrap(),
+        format!("CREATE VIRTUAL TABLE \"f\" {REST}")
+    );
+}

@@ -9,7 +9,7 @@ use crate::programs::{address, instructions};
 
 /// What an instruction does with a register or a cursor.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Access {
+pub(crate) enum Access {
     /// It needs a written register or an open cursor.
     Need,
     /// It reads a register whose initial NULL has a meaning, such as a flag. Some instruction must write it.
@@ -44,16 +44,16 @@ pub(super) enum Effect {
 
 /// A program, reduced to the effects of its instructions.
 #[derive(PartialEq)]
-pub(super) struct Summary {
-    pub(super) registers: usize,
-    pub(super) cursors: usize,
+pub(crate) struct Summary {
+    pub(crate) registers: usize,
+    pub(crate) cursors: usize,
     effects: Vec<Effect>,
     /// For each instruction, the position of its first effect, and finally the number of effects.
     starts: Vec<usize>,
 }
 
 impl Summary {
-    pub(super) fn of(program: &PreparedProgram) -> Self {
+    pub(crate) fn of(program: &PreparedProgram) -> Self {
         let mut summary = Self {
             registers: program.max_registers,
             cursors: program.cursor_ref.len(),

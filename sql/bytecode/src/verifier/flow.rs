@@ -50,7 +50,10 @@ impl Slots {
 }
 
 /// Returns the accesses of an instruction to slots that are in range.
-fn accesses(program: &Summary, address: usize) -> impl Iterator<Item = (Access, Range<usize>)> {
+pub(crate) fn accesses(
+    program: &Summary,
+    address: usize,
+) -> impl Iterator<Item = (Access, Range<usize>)> {
     let registers = program.registers;
     (program.at(address).iter()).filter_map(move |effect| match *effect {
         Effect::Registers(access, first, count) => {

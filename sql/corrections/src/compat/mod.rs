@@ -6,6 +6,7 @@ pub(crate) mod case_sensitive_triggers;
 pub mod constant_index_keys;
 pub mod dates_in_definitions;
 pub mod double_quoted_strings;
+pub mod drop_if_exists;
 pub mod expand_in_table;
 pub mod expand_views;
 pub(crate) mod insert_transfer;

@@ -5,6 +5,7 @@ pub(crate) mod aliasing;
 pub(crate) mod boolean_names;
 pub(crate) mod compound_limit;
 pub(crate) mod compound_subquery;
+pub(crate) mod dbstat;
 pub(crate) mod json_subtypes;
 pub(crate) mod nested_join_columns;
 pub(crate) mod recursive_subquery_types;

@@ -10,40 +10,30 @@
 //! `SELECT a AND b` evaluates both operands, in SQLite too.
 //!
 //! A condition treats NULL as false, which keeps the rewrite simple. That does not hold below a NOT, so NOT is first
-//! pushed to the operands: `NOT (a AND b)` becomes `NOT a OR NOT b`. Operands that cannot fail are not changed. Neither
-//! are the top-level ANDs and ORs of WHERE, ON and HAVING: there the engine short-circuits by itself, and looks for
-//! terms that an index serves. It does not short-circuit the constant terms that it evaluates in advance, so those are
-//! combined into one condition.
+//! pushed to the operands: `NOT (a AND b)` becomes `NOT a OR NOT b`. Operands that cannot fail and have no subquery are not
+//! changed. Neither are the top-level ANDs and ORs of WHERE, ON and HAVING: there the engine short-circuits by itself, and looks
+//! for terms that an index serves. It accepts RAISE there only as an operand, so that gets a unary plus.
 
-use ferrolite_sql_functions::{application, library};
+use ferrolite_sql_functions as functions;
 use ferrolite_sql_syntax::ast::chains::{chain, terms};
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use turso_parser::ast::{
-    Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, Literal, OneSelect, Operator, Select,
-    Stmt, UnaryOperator, Update,
+    Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, LikeOperator, Literal, OneSelect,
+    Operator, Select, Stmt, UnaryOperator, Update,
 };
 
 /// Whether an expression itself, apart from its operands, fails with an error for some values.
 pub(crate) fn can_fail(expr: &Expr) -> bool {
     match expr {
-        Expr::FunctionCall { name, .. } => {
-            if application::find(name.as_str()).is_some() || library::exists(name.as_str()) {
-                return true;
-            }
-            let name = name.as_str().as_bytes();
-            let starts = |with: &[u8]| {
-                let start = name.get(..with.len());
-                start.is_some_and(|start| start.eq_ignore_ascii_case(with))
-            };
-            let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
-            starts(b"json") && !is(b"json_valid") && !is(b"json_error_position")
-                || is(b"abs")
-                || is(b"zeroblob")
-                || is(b"randomblob")
+        Expr::FunctionCall { name, args, .. } => functions::can_fail(name.as_str(), args.len()),
+        Expr::Raise(..)
+        | Expr::Like {
+            op: LikeOperator::Regexp,
+            ..
         }
-        Expr::Binary(_, Operator::ArrowRight | Operator::ArrowRightShift, _) => true,
+        | Expr::Binary(_, Operator::ArrowRight | Operator::ArrowRightShift, _) => true,
         Expr::Like { escape, .. } => escape
             .as_ref()
             .is_some_and(|escape| !matches!(**escape, Expr::Literal(_))),
@@ -154,34 +144,11 @@ fn conditions(
         Some(JoinConstraint::On(condition)) => Some(&mut **condition),
         _ => None,
     });
-    on.chain(where_clause).try_for_each(|condition| {
-        same_for_all(condition, scope)?;
-        below_not(condition, scope)
-    })
+    on.chain(where_clause)
+        .try_for_each(|condition| below_not(condition, scope))
 }
 
-/// Guards the constant conjuncts. The engine evaluates each of them separately, before it reads any row.
-fn same_for_all(condition: &mut Expr, scope: &Scope<'_>) -> Result {
-    if operator(condition) != Some(Operator::And) || !fails(condition, scope)? {
-        return Ok(());
-    }
-    let whole = std::mem::replace(condition, Expr::Literal(Literal::Null));
-    let (mut same, mut others) = (Vec::new(), Vec::new());
-    for mut term in terms(whole, Operator::And) {
-        let is_same = !reads(&mut term, scope)?;
-        if is_same { &mut same } else { &mut others }.push(term);
-    }
-    let mut same = chain(same, Operator::And);
-    if let Some(same) = &mut same {
-        guard(same, scope)?;
-    }
-    if let Some(all) = chain(same.into_iter().chain(others).collect(), Operator::And) {
-        *condition = all;
-    }
-    Ok(())
-}
-
-/// Guards the operands of NOT in a condition whose top-level ANDs and ORs the engine short-circuits.
+/// Guards the operands of NOT and of unary plus in a condition whose top-level ANDs and ORs the engine short-circuits.
 fn below_not(condition: &mut Expr, scope: &Scope<'_>) -> Result {
     let mut rest = vec![condition];
     while let Some(next) = rest.pop() {
@@ -194,6 +161,8 @@ fn below_not(condition: &mut Expr, scope: &Scope<'_>) -> Result {
                 rest.extend([&mut **left, right]);
             }
             Expr::Parenthesized(list) => rest.extend(list.iter_mut().map(|one| &mut **one)),
+            Expr::Unary(UnaryOperator::Positive, term) => guard(term, scope)?,
+            Expr::Raise(..) => *next = properties::not_indexed(std::mem::take(next)),
             _ => {}
         }
     }
@@ -201,7 +170,7 @@ fn below_not(condition: &mut Expr, scope: &Scope<'_>) -> Result {
 }
 
 /// Makes a condition short-circuit if an operand other than the first can fail.
-fn guard(condition: &mut Expr, scope: &Scope<'_>) -> Result {
+pub(crate) fn guard(condition: &mut Expr, scope: &Scope<'_>) -> Result {
     guard_operands(condition, scope, fails)
 }
 
@@ -250,6 +219,7 @@ pub(crate) fn guard_operands(condition: &mut Expr, scope: &Scope<'_>, needs_guar
                 _ => Ok(()),
             }
         }
+        Expr::Unary(UnaryOperator::Positive, term) => guard_operands(term, scope, needs_guard),
         Expr::Binary(_, Operator::And | Operator::Or, _) => in_order(condition, scope, needs_guard),
         _ => Ok(()),
     }
@@ -317,39 +287,11 @@ fn bracketed(expr: Expr) -> Expr {
     }
 }
 
-/// Whether any part of an expression can fail. Subqueries are ignored: they run in advance, whatever surrounds them.
+/// Whether any part of an expression can fail. A subquery may, and it also takes time.
 fn fails(expr: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
     let mut found = Fails(false);
     visit::expr(expr, scope, &mut found)?;
     Ok(found.0)
-}
-
-/// Whether an expression may read rows.
-fn reads(expr: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
-    let mut found = Reads(false);
-    visit::expr(expr, scope, &mut found)?;
-    Ok(found.0)
-}
-
-struct Reads(bool);
-
-impl Visitor for Reads {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.0 |= matches!(
-            expr,
-            Expr::Id(_)
-                | Expr::Name(_)
-                | Expr::Qualified(..)
-                | Expr::DoublyQualified(..)
-                | Expr::Exists(_)
-                | Expr::Subquery(_)
-                | Expr::InSelect { .. }
-                | Expr::InTable { .. }
-        );
-        Ok(if self.0 { Descend::No } else { Descend::Yes })
-    }
 }
 
 struct Fails(bool);
@@ -358,12 +300,11 @@ impl Visitor for Fails {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.0 |= can_fail(expr);
-        let is_query = matches!(expr, Expr::Exists(_) | Expr::Subquery(_));
-        Ok(if self.0 || is_query {
-            Descend::No
-        } else {
-            Descend::Yes
-        })
+        self.0 |= can_fail(expr)
+            || matches!(
+                expr,
+                Expr::Exists(_) | Expr::Subquery(_) | Expr::InSelect { .. }
+            );
+        Ok(if self.0 { Descend::No } else { Descend::Yes })
     }
 }

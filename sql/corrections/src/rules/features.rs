@@ -8,7 +8,7 @@ use ferrolite_sql_syntax::stage::features::{
 };
 use turso_parser::ast::{Expr, FromClause, Literal, Select, Stmt};
 
-use crate::compat::queries::{aggregate_values, boolean_names, compound_limit, sort_terms};
+use crate::compat::queries::{aggregate_values, boolean_names, compound_limit, dbstat, sort_terms};
 use crate::compat::{
     expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
 };
@@ -68,6 +68,7 @@ pub struct Features {
     pub(crate) collated_comparisons: usize,
     /// A view in FROM.
     pub(crate) views: bool,
+    pub(crate) dbstat: bool,
     pub(crate) has_aliases: bool,
     /// A result alias that ON may refer to.
     pub(crate) alias_in_on: bool,
@@ -90,11 +91,10 @@ impl Features {
 
     fn add_from(&mut self, from: &mut FromClause, scope: &Scope<'_>, common: &Common) -> Result {
         self.forward_reference |= on_forward_reference::may_apply(from, scope)?;
-        if !common.lacks_views {
-            from_clause::tables(from, &mut |table| {
-                self.views |= expand_views::is_view(table, scope.schema)
-            });
-        }
+        from_clause::tables(from, &mut |table| {
+            self.views |= !common.lacks_views && expand_views::is_view(table, scope.schema);
+            self.dbstat |= dbstat::may_apply(table);
+        });
         Ok(())
     }
 }

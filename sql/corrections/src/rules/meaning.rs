@@ -102,7 +102,7 @@ pub(super) const EXPRESSIONS: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "short_circuit",
         kind: Compatibility,
-        applies: |it| it.own.fallible_call,
+        applies: |it| it.own.fallible_call || it.features.has_queries,
         apply: |it| short_circuit::rewrite(it.stmt, it.scope),
     },
     Rule {
@@ -263,12 +263,6 @@ pub(super) const MEANING: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.has_queries && changed_table::joins::may_apply(it.stmt),
         apply: |it| changed_table::joins::rewrite(it.stmt, it.scope, it.enforces_keys()),
-    },
-    Rule {
-        name: "changed_table_conditions",
-        kind: Workaround,
-        applies: |it| it.features.has_queries && changed_table::joins::may_apply(it.stmt),
-        apply: |it| changed_table::conditions::rewrite(it.stmt, it.scope),
     },
     // Before the rules that add or move aggregates.
     Rule {

@@ -8,7 +8,9 @@ use turso_parser::ast::Stmt;
 use super::Rewrite;
 use crate::checks::boolean_columns;
 use crate::compat::aggregates::unused_windows;
-use crate::compat::queries::{aggregate_values, boolean_names, nested_join_columns, sort_terms};
+use crate::compat::queries::{
+    aggregate_values, boolean_names, dbstat, nested_join_columns, sort_terms,
+};
 use crate::compat::{
     constant_index_keys, double_quoted_strings, expand_in_table, expand_views, insert_transfer,
     subquery_column_names,
@@ -63,6 +65,15 @@ pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
 
             expand_views::rewrite(it.stmt, it.scope)?;
             it.refresh()
+        },
+    },
+    Rule {
+        name: "dbstat",
+        kind: Compatibility,
+        applies: |it| it.own.dbstat,
+        apply: |it| match it.outlives_schema() {
+            true => Ok(()),
+            false => it.visit(dbstat::Dbstat).and_then(|()| it.refresh()),
         },
     },
     // Before the rules that resolve names, because it moves queries to where their names are in scope.

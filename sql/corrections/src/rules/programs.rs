@@ -13,10 +13,11 @@ use super::Compiled;
 use crate::compat::case_sensitive_triggers;
 use crate::compat::queries::uncorrelated_upsert_subquery;
 use crate::virtual_table_writes as dml;
-use crate::workarounds::changed_table::{first_use, materialized_once};
+use crate::workarounds::changed_table::materialized_once;
 use crate::workarounds::conflicts::{
     deleted_own_row, do_update_aborts, ignored_upsert, resolution_program,
 };
+use crate::workarounds::evaluation::{first_use, partial_index_keys, safe_plan};
 use crate::workarounds::expression_indexes::hash_join;
 use crate::workarounds::generated_columns::{
     delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, upsert_affinity,
@@ -33,12 +34,28 @@ pub const ROUNDS: [&[Rule<Compiled<'static>>]; PROGRAM_ROUNDS] =
 
 /// Before any optimization has changed the engine's layout.
 const LAYOUT: &[Rule<Compiled<'static>>] = &[
-    // These two move no instruction, and need the engine's layout of a join.
+    // This rule and `right_join_cursors` move no instruction, and need the engine's layout of a join.
     Rule {
         name: "right_join_exits",
         kind: Workaround,
         applies: |it| it.features.right_join && it.any(right_join_exits::has_right_join),
         apply: |it| it.correct(right_join_exits::edit),
+    },
+    // These two need the engine's layout, in which each subroutine must return.
+    Rule {
+        name: "verify_subqueries",
+        kind: Workaround,
+        applies: |it| it.features.subroutines,
+        apply: |it| safe_plan::verify(&it.program),
+    },
+    Rule {
+        name: "subquery_first_use",
+        kind: Workaround,
+        applies: |it| {
+            (it.features.subroutines || it.features.ephemeral || it.features.functions)
+                && it.any(first_use::applies)
+        },
+        apply: |it| it.correct(first_use::edit),
     },
     Rule {
         name: "right_join_cursors",
@@ -285,7 +302,13 @@ const LOOKUPS: &[Rule<Compiled<'static>>] = &[
         applies: |it| it.features.ephemeral && it.any(ephemeral_counts::may_apply),
         apply: |it| it.correct(ephemeral_counts::edit),
     },
-    // After the rules that recognize the instructions around a write.
+    // These two follow the rules that recognize the instructions around a write.
+    Rule {
+        name: "partial_index_keys",
+        kind: Workaround,
+        applies: |it| it.features.partial_index && it.writes(partial_index_keys::applies),
+        apply: |it| it.correct(partial_index_keys::edit),
+    },
     Rule {
         name: "vector_index_checks",
         kind: Compatibility,
@@ -298,23 +321,12 @@ const LOOKUPS: &[Rule<Compiled<'static>>] = &[
 ];
 
 /// After `top_n_sort`.
-const SUBQUERIES: &[Rule<Compiled<'static>>] = &[
-    Rule {
-        name: "materialized_once",
-        kind: Workaround,
-        applies: |it| it.features.ephemeral && it.writes(materialized_once::applies),
-        apply: |it| it.correct(materialized_once::edit),
-    },
-    // After the rules that recognize the code of a subquery. Before `defer_subqueries`, which hides the start of one.
-    Rule {
-        name: "subquery_first_use",
-        kind: Workaround,
-        applies: |it| {
-            (it.features.subroutines || it.features.ephemeral) && it.writes(first_use::applies)
-        },
-        apply: |it| it.correct(first_use::edit),
-    },
-];
+const SUBQUERIES: &[Rule<Compiled<'static>>] = &[Rule {
+    name: "materialized_once",
+    kind: Workaround,
+    applies: |it| it.features.ephemeral && it.writes(materialized_once::applies),
+    apply: |it| it.correct(materialized_once::edit),
+}];
 
 const LAST: &[Rule<Compiled<'static>>] = &[Rule {
     name: "virtual_table_rows",

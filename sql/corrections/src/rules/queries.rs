@@ -14,6 +14,7 @@ use crate::workarounds::aggregates::{
     grouped_subquery, inner_aggregates, repeated_group_term, ungrouped_bare_columns,
     window_collation, window_subquery,
 };
+use crate::workarounds::evaluation::{grouped_branches, guard_terms, safe_plan};
 use crate::workarounds::expression_indexes::{aggregate, json, seek};
 use crate::workarounds::queries::{
     compound_in, compound_real_column, deferred_exists, outer_join_partial_index,
@@ -196,6 +197,19 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.expression_index,
         apply: |it| aggregate::rewrite(it.stmt, it.scope),
     },
+    Rule {
+        name: "grouped_branches",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.group_by && it.features.aggregates.subquery,
+        apply: |it| it.visit(grouped_branches::GroupedBranches),
+    },
+    // After the optimizer, which brings the conditions of views into joins.
+    Rule {
+        name: "guard_terms",
+        kind: Workaround,
+        applies: |it| it.own.fallible_call,
+        apply: |it| guard_terms::rewrite(it.stmt, it.scope),
+    },
     // After the rules that separate groups from their subqueries.
     Rule {
         name: "right_join_subquery",
@@ -208,6 +222,15 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.right_join,
         apply: |it| it.visit(right_join_hash_input::RightJoinHashInput),
+    },
+    Rule {
+        name: "safe_plan",
+        kind: Workaround,
+        applies: |it| it.features.has_queries || safe_plan::is_required(),
+        apply: |it| {
+            let is_shared = !matches!(it.owner, Owner::Session { .. });
+            safe_plan::rewrite(it.stmt, it.scope, is_shared)
+        },
     },
     // After the optimizer, which moves conditions into joins.
     Rule {
@@ -232,6 +255,13 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.outer_join && it.schema_has.partial_indexes,
         apply: |it| outer_join_partial_index::rewrite(it.stmt, it.scope),
+    },
+    // Again after the rules that hide a term from the planner with a unary plus, which makes the engine evaluate all of it.
+    Rule {
+        name: "short_circuit",
+        kind: Compatibility,
+        applies: |it| it.own.fallible_call || it.features.has_queries,
+        apply: |it| crate::compat::short_circuit::rewrite(it.stmt, it.scope),
     },
     // After the rules that nest queries.
     Rule {

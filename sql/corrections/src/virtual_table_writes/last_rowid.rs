@@ -14,6 +14,8 @@ use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::virtual_tables::reading;
 use limbo_core::native_ext::{self, TableUpdate, VTabKind, VirtualTableModule};
 use limbo_core::types::IOResultOr;
+use limbo_core::vdbe::execute::op_vupdate;
+use limbo_core::vdbe::{ProgramState, Register};
 use limbo_core::{
     ConnectOpts, Connection, Database, IOResult, LimboError, MemoryIO, OpenFlags, OpenOptions,
     SqliteDialect, Value, VirtualTable,
@@ -24,13 +26,41 @@ const NAME: &str = "last_rowid";
 /// The conflict action REPLACE. The engine ignores the rowid with any other.
 const REPLACE: u16 = 5;
 
+/// Sets the last rowid of any connection, between its statements.
+#[derive(Debug)]
+pub struct Setter {
+    table: Arc<VirtualTable>,
+    program: Arc<PreparedProgram>,
+    register: usize,
+    update: Insn,
+}
+
+impl Setter {
+    /// Returns the only instance.
+    pub fn get() -> Result<&'static Self> {
+        static SETTER: OnceLock<Setter> = OnceLock::new();
+        match SETTER.get() {
+            Some(setter) => Ok(setter),
+            None => create().map(|setter| SETTER.get_or_init(|| setter)),
+        }
+    }
+
+    pub fn set(&self, connection: &Arc<Connection>, rowid: i64) -> Result<()> {
+        let program = Arc::clone(&self.program).bind(Arc::clone(connection));
+        let mut state = ProgramState::new(self.register + 2, 0);
+        state.set_register(self.register, Register::Value(Value::from_i64(rowid)));
+        op_vupdate(&program, &mut state, &self.update, &connection.get_pager())
+            .map(drop)
+            .map_err(|error| *error)
+    }
+}
+
 /// Returns a new register, and the instruction that makes its value the last rowid unless it is NULL.
 pub(super) fn setter(program: &mut PreparedProgram) -> Result<(usize, Insn)> {
-    static TABLE: OnceLock<Arc<VirtualTable>> = OnceLock::new();
-    let table = match TABLE.get() {
-        Some(table) => table,
-        None => create_table().map(|table| TABLE.get_or_init(|| table))?,
-    };
+    Ok(add_update(program, &Setter::get()?.table))
+}
+
+fn add_update(program: &mut PreparedProgram, table: &Arc<VirtualTable>) -> (usize, Insn) {
     // The engine requires two arguments.
     let start_reg = allocate(program, 2);
     let update = Insn::VUpdate {
@@ -39,19 +69,29 @@ pub(super) fn setter(program: &mut PreparedProgram) -> Result<(usize, Insn)> {
         start_reg,
         conflict_action: REPLACE,
     };
-    Ok((start_reg, update))
+    (start_reg, update)
 }
 
-fn create_table() -> Result<Arc<VirtualTable>> {
+fn create() -> Result<Setter> {
     let options = OpenOptions::new(Arc::new(SqliteDialect))
         .flags(OpenFlags::Create)
         .native_module(NAME, VTabKind::TableValuedFunction, Echo(None));
     let database = Database::do_open(Arc::new(MemoryIO::new()), ":memory:", options)?;
-    let schema = database.connect(ConnectOpts::new())?.current_schema();
-    let table = schema
+    let connection = database.connect(ConnectOpts::new())?;
+    let table = connection
+        .current_schema()
         .get_table(MAIN, NAME)
         .and_then(|it| it.virtual_table());
-    table.ok_or_else(|| LimboError::InternalError("a module has no table".to_owned()))
+    let table =
+        table.ok_or_else(|| LimboError::InternalError("a module has no table".to_owned()))?;
+    let mut program = Arc::clone(connection.prepare("VALUES (0)")?.get_program().prepared());
+    let (register, update) = add_update(Arc::make_mut(&mut program), &table);
+    Ok(Setter {
+        table,
+        program,
+        register,
+        update,
+    })
 }
 
 /// The module, its table, and an update with its rowid.

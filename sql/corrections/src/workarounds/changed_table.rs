@@ -4,8 +4,6 @@
 //! the statement has changed so far, or is computed at its first use and then kept. These rules give the engine the
 //! same timing.
 
-pub(crate) mod conditions;
-pub(crate) mod first_use;
 pub(crate) mod joins;
 pub(crate) mod materialized_once;
 pub(crate) mod nested_conditions;
@@ -202,7 +200,7 @@ fn returned(stmt: &mut Stmt) -> Option<&mut Vec<ResultColumn>> {
 }
 
 /// Creates the scope of RETURNING, and of SET in an UPDATE without FROM. `outside` has the statement's CTEs.
-fn row_scope<'a>(stmt: &Stmt, outside: &'a Scope<'a>) -> Scope<'a> {
+pub(super) fn row_scope<'a>(stmt: &Stmt, outside: &'a Scope<'a>) -> Scope<'a> {
     let mut scope = Scope::within(outside);
     if let Stmt::Update(Update { tbl_name, .. })
     | Stmt::Insert { tbl_name, .. }
@@ -214,7 +212,7 @@ fn row_scope<'a>(stmt: &Stmt, outside: &'a Scope<'a>) -> Scope<'a> {
 }
 
 /// Creates a scope with the CTEs of a statement.
-fn cte_scope<'a>(stmt: &mut Stmt, outer: &'a Scope<'a>) -> Scope<'a> {
+pub(super) fn cte_scope<'a>(stmt: &mut Stmt, outer: &'a Scope<'a>) -> Scope<'a> {
     let mut scope = Scope::within(outer);
     if let Some(Some(with)) = properties::with_of(stmt) {
         scope.define(with);

@@ -6,6 +6,7 @@ pub(crate) mod changed_table;
 pub(crate) mod conflicts;
 pub(crate) mod cte_scope;
 pub(crate) mod ephemeral_counts;
+pub mod evaluation;
 pub(crate) mod expression_column_names;
 pub(crate) mod expression_indexes;
 pub mod generated_columns;

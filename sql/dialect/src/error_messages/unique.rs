@@ -108,6 +108,8 @@ fn index_of_expressions(connection: &Connection, list: &str) -> Option<String> {
     let schema = connection.current_schema();
     let mut indexes = schema
         .indexes(MAIN)
+        // That of a constraint has only columns, even if they are generated.
+        .filter(|index| !index.name.starts_with("sqlite_autoindex_"))
         .filter(|index| index.unique && index.columns.iter().any(|column| column.expr.is_some()));
     let found = indexes.find(|index| {
         let names = index.columns.iter().map(|column| column.name.as_str());

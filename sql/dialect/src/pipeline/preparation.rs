@@ -1,7 +1,7 @@
 //! Rules that prepare the in-memory schema for a statement.
 
 use ferrolite_sql_corrections::checks::{statements, trigger_definition};
-use ferrolite_sql_corrections::compat::{instead_of_triggers, vacuum_schema};
+use ferrolite_sql_corrections::compat::{drop_if_exists, instead_of_triggers, vacuum_schema};
 use ferrolite_sql_corrections::workarounds::generated_columns::reindex;
 use ferrolite_sql_corrections::workarounds::triggers;
 use ferrolite_sql_runtime::context::settings;
@@ -39,6 +39,15 @@ pub(crate) const PREPARATION: &[Rule<Preparation<'static>>] = &[
         kind: Compatibility,
         applies: |it| matches!(it.stmt, Stmt::Vacuum { name: Some(_), .. }),
         apply: |it| vacuum_schema::rewrite(it.stmt),
+    },
+    Rule {
+        name: "drop_if_exists",
+        kind: Compatibility,
+        applies: |it| !patterns::is_dml(it.stmt),
+        apply: |it| {
+            drop_if_exists::rewrite(it.stmt);
+            Ok(())
+        },
     },
     // Before every rule that resolves a name: a temporary object hides a permanent one.
     Rule {

@@ -102,7 +102,9 @@ fn rows_of(
     let link = session.attached.read(attachment)?;
     // The companion does not see the changes of the session's transaction.
     if attachment.is_private() && !session.connection.get_auto_commit() {
-        if function == "foreign_key_check" || integrity_check::is_check(function) {
+        if matches!(function, "foreign_key_check" | super::dbstat::NAME)
+            || integrity_check::is_check(function)
+        {
             return Err(LimboError::ParseError(format!(
                 "PRAGMA {function} on a private attached database is not supported in a transaction"
             )));

@@ -7,7 +7,7 @@ use ferrolite_sql_runtime::context::settings::{
 };
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::literal;
-use limbo_core::Value;
+use limbo_core::{Connection, Value};
 
 use super::{Pragma, schema_functions};
 
@@ -22,7 +22,7 @@ struct Fixed {
     name: &'static str,
     /// The value that it returns.
     is: FixedValue,
-    /// The spellings of that value, to which it may be set. If the list is empty, any value is accepted and ignored.
+    /// The values that a client may request, without effect. If the list is empty, it may request any.
     accepts: &'static [&'static str],
     /// Whether setting it also returns a row.
     reports: bool,
@@ -35,13 +35,15 @@ struct Fixed {
 pub(super) enum FixedValue {
     Number(i64),
     Text(&'static str),
+    PageSize,
     /// No row.
     Nothing,
 }
 
 impl FixedValue {
-    pub(super) fn to_value(self) -> Value {
+    pub(super) fn to_value(self, connection: &Connection) -> Value {
         match self {
+            Self::PageSize => Value::from_i64(connection.get_page_size().get().into()),
             Self::Number(number) => Value::from_i64(number),
             Self::Text(text) => Value::from_text(text),
             Self::Nothing => Value::Null,
@@ -53,6 +55,7 @@ impl FixedValue {
         match self {
             Self::Number(number) => format!("SELECT {number} AS {name}"),
             Self::Text(text) => format!("SELECT '{text}' AS {name}"),
+            Self::PageSize => format!("SELECT {name} FROM pragma_{name}"),
             Self::Nothing => format!("SELECT NULL AS {name} WHERE FALSE"),
         }
     }
@@ -64,9 +67,9 @@ const FIXED: &[Fixed] = &[
     Fixed {
         name: "auto_vacuum",
         is: FixedValue::Number(0),
-        accepts: OFF,
+        accepts: &[],
         reports: false,
-        why: "the file layout of a replicated database is fixed",
+        why: "",
     },
     Fixed {
         name: "encoding",
@@ -78,16 +81,16 @@ const FIXED: &[Fixed] = &[
     Fixed {
         name: "journal_mode",
         is: FixedValue::Text("wal"),
-        accepts: &["wal"],
+        accepts: &["wal", "delete", "truncate", "persist", "memory", "off"],
         reports: true,
         why: "the databases of a cluster are always in WAL mode",
     },
     Fixed {
         name: "locking_mode",
         is: FixedValue::Text("normal"),
-        accepts: &["normal"],
+        accepts: &[],
         reports: true,
-        why: "the node manages locking",
+        why: "",
     },
     Fixed {
         name: MMAP_SIZE,
@@ -105,10 +108,10 @@ const FIXED: &[Fixed] = &[
     },
     Fixed {
         name: "page_size",
-        is: FixedValue::Number(4096),
-        accepts: &["4096"],
+        is: FixedValue::PageSize,
+        accepts: &[],
         reports: false,
-        why: "all databases of a cluster have the same page size",
+        why: "",
     },
     Fixed {
         name: "secure_delete",
@@ -157,6 +160,7 @@ const SESSION_PRAGMAS: &[&str] = &[
     "count_changes",
     "full_column_names",
     "i_am_a_dummy",
+    "max_page_count",
     "require_where",
     "short_column_names",
 ];

@@ -1,14 +1,15 @@
 //! PRAGMA statements: introspection of the database and the session, and settings.
 //!
 //! A replicated database is always in WAL mode, commits are always durable, and the node runs the checkpoints.
-//! Applications written for a local file request exactly that, so a request for a [fixed value](catalog) gets SQLite's
-//! response. A request for a different value is refused with the reason. Per-session values are kept in the client's
+//! A request to change a [fixed value](catalog) is answered with the value that applies. It is refused only if its client would rely on a
+//! guarantee that it does not get. Per-session values are kept in the client's
 //! [`Settings`]. Unknown PRAGMAs are silently ignored, as in SQLite.
 //!
 //! The engine evaluates a PRAGMA at compile time, so the statement is [compiled](Plan) again for each run.
 
 pub mod attached;
 pub mod catalog;
+mod dbstat;
 mod defaults;
 pub(crate) mod foreign_key_check;
 pub(crate) mod ignored_checks;

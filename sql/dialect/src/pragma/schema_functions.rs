@@ -19,8 +19,8 @@ use turso_ext::{
 
 use super::stored::Stored;
 use super::{
-    attached, catalog, defaults, foreign_key_check, integrity_check, names, ordinary_tables,
-    setting_functions, virtual_tables,
+    attached, catalog, dbstat, defaults, foreign_key_check, integrity_check, names,
+    ordinary_tables, setting_functions, virtual_tables,
 };
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -157,8 +157,16 @@ const DATABASE_LIST: Function = Function {
     needs_argument: false,
 };
 
+/// Its arguments are the schema and whether to aggregate.
+const DBSTAT: Function = Function {
+    name: dbstat::NAME,
+    columns: dbstat::COLUMNS,
+    needs_argument: false,
+};
+
 /// The SQLite compile options that describe this engine.
-const OPTIONS: [&str; 9] = [
+const OPTIONS: [&str; 10] = [
+    "ENABLE_DBSTAT_VTAB",
     "ENABLE_FTS3",
     "ENABLE_FTS3_PARENTHESIS",
     "ENABLE_FTS4",
@@ -195,7 +203,11 @@ pub(super) fn select(name: &str, value: Option<&str>, schema: Option<&str>) -> O
 
 /// Registers the functions in a schema, in place of the engine's own.
 pub(crate) fn register(schema: &mut Schema) -> Result<()> {
-    for function in FUNCTIONS.iter().chain(CHECKS).chain([&DATABASE_LIST]) {
+    for function in FUNCTIONS
+        .iter()
+        .chain(CHECKS)
+        .chain([&DATABASE_LIST, &DBSTAT])
+    {
         schema.register_internal_vtab(Table(function))?;
     }
     setting_functions::register(schema)
@@ -209,10 +221,6 @@ impl fmt::Debug for Table {
     }
 }
 
-/// Bits of a scan's index number that record which hidden columns are constrained.
-const ABOUT: i32 = 1;
-const SCHEMA: i32 = 2;
-
 impl InternalVirtualTable for Table {
     fn name(&self) -> String {
         format!("pragma_{}", self.0.name)
@@ -222,13 +230,13 @@ impl InternalVirtualTable for Table {
         let columns = self.0.columns.iter();
         let columns: Vec<String> = columns.map(|name| format!("\"{name}\"")).collect();
         let columns = columns.join(", ");
-        // `table_list` covers all schemas and has a visible `schema` column.
-        let schema = if self.0.name == TABLE_LIST {
-            ""
-        } else {
-            ", schema HIDDEN"
+        let hidden = match self.0.name {
+            // It covers all schemas and has a visible `schema` column.
+            TABLE_LIST => "arg HIDDEN",
+            dbstat::NAME => "schema HIDDEN, aggregate HIDDEN",
+            _ => "arg HIDDEN, schema HIDDEN",
         };
-        format!("CREATE TABLE x({columns}, arg HIDDEN{schema})")
+        format!("CREATE TABLE x({columns}, {hidden})")
     }
 
     fn open(
@@ -238,7 +246,7 @@ impl InternalVirtualTable for Table {
         Ok(Arc::new(RwLock::new(Cursor {
             function: self.0,
             connection,
-            requested: Arguments::default(),
+            hidden: [Value::Null, Value::Null],
             rows: Box::new(Listed(Vec::new().into_iter())),
             row: Vec::new(),
             number: 0,
@@ -251,13 +259,16 @@ impl InternalVirtualTable for Table {
         _: &[OrderByInfo],
     ) -> std::result::Result<IndexInfo, ResultCode> {
         let visible = self.0.columns.len();
-        let mut given = [None, None];
+        // The two hidden columns, and the name by which `dbstat` can skip b-trees.
+        let mut given = [None; 3];
         for (nth, constraint) in constraints.iter().enumerate() {
             let column = usize::try_from(constraint.column_index).unwrap_or(0);
+            let is_name = column == 0 && constraint.usable && self.0.name == dbstat::NAME;
             let place = column
                 .checked_sub(visible)
-                .and_then(|nth| given.get_mut(nth));
-            if let Some(place) = place
+                .filter(|it| *it < 2)
+                .or(is_name.then_some(2));
+            if let Some(place) = place.and_then(|it| given.get_mut(it))
                 && constraint.op == ConstraintOp::Eq
             {
                 if !constraint.usable {
@@ -266,22 +277,19 @@ impl InternalVirtualTable for Table {
                 *place = Some(nth);
             }
         }
-        let [about, schema] = given;
-        let usages = (0..constraints.len()).map(|nth| {
-            let argv_index = match Some(nth) {
-                nth if nth == about => Some(1),
-                nth if nth == schema => Some(1 + u32::from(about.is_some())),
-                _ => None,
-            };
-            ConstraintUsage {
-                argv_index,
-                omit: argv_index.is_some(),
-            }
+        let [hidden @ .., _] = given;
+        let usages = (0..constraints.len()).map(|nth| ConstraintUsage {
+            argv_index: (1..)
+                .zip(given.iter().flatten())
+                .find(|it| *it.1 == nth)
+                .map(|it| it.0),
+            omit: hidden.contains(&Some(nth)),
         });
-        let about = if about.is_some() { ABOUT } else { 0 };
-        let schema = if schema.is_some() { SCHEMA } else { 0 };
         Ok(IndexInfo {
-            idx_num: about | schema,
+            // One bit for each argument.
+            idx_num: given
+                .iter()
+                .rfold(0, |bits, it| bits << 1 | i32::from(it.is_some())),
             constraint_usages: usages.collect(),
             ..IndexInfo::default()
         })
@@ -291,7 +299,7 @@ impl InternalVirtualTable for Table {
 struct Cursor {
     function: &'static Function,
     connection: Arc<Connection>,
-    requested: Arguments,
+    hidden: [Value; 2],
     rows: Box<dyn Rows>,
     row: Vec<Value>,
     number: i64,
@@ -311,35 +319,58 @@ impl InternalVirtualTableCursor for Cursor {
     }
 
     fn column(&self, column: usize) -> Result<Value> {
-        let text = |text: &Option<String>| text.clone().map_or(Value::Null, Value::from_text);
-        Ok(match column.checked_sub(self.function.columns.len()) {
-            None => self.row.get(column).cloned().unwrap_or(Value::Null),
-            Some(0) => text(&self.requested.about),
-            Some(_) => text(&self.requested.schema),
-        })
+        let value = match column.checked_sub(self.function.columns.len()) {
+            None => self.row.get(column),
+            Some(nth) => self.hidden.get(nth),
+        };
+        Ok(value.cloned().unwrap_or(Value::Null))
     }
 
     fn filter(&mut self, given: &[Value], _: Option<String>, number: i32) -> Result<bool> {
         let mut given = given.iter();
-        let mut next = |bit: i32| match (number & bit != 0).then(|| given.next()).flatten() {
-            None | Some(Value::Null) => None,
-            Some(value) => Some(value.to_string()),
+        let [first, second, name] =
+            [1, 2, 4].map(
+                |bit| match (number & bit != 0).then(|| given.next()).flatten() {
+                    None | Some(Value::Null) => None,
+                    Some(value) => Some(value.to_string()),
+                },
+            );
+        let is_aggregate = second
+            .as_ref()
+            .is_some_and(|it| it.parse().is_ok_and(|it: f64| it != 0.0));
+        let (about, schema) = if self.function.name == dbstat::NAME {
+            let schema = first.unwrap_or_else(|| "main".to_owned());
+            self.hidden = [
+                Value::from_text(schema.clone()),
+                Value::from_i64(is_aggregate.into()),
+            ];
+            (name, Some(schema))
+        } else {
+            self.hidden =
+                [&first, &second].map(|it| it.clone().map_or(Value::Null, Value::from_text));
+            (first, second)
         };
-        let (about, schema) = (next(ABOUT), next(SCHEMA));
-        self.requested = Arguments { about, schema };
+        let requested = Arguments { about, schema };
         self.number = 0;
-        let open = |connection: &_, requested: &_| self.function.open(connection, requested);
-        self.rows = match attached::rows(self.function.name, &self.requested, &open)? {
+        let open =
+            |connection: &_, requested: &_| self.function.open(connection, requested, is_aggregate);
+        self.rows = match attached::rows(self.function.name, &requested, &open)? {
             Some(rows) => Box::new(Listed(rows.into_iter())),
-            None => open(&self.connection, &self.requested)?,
+            None => open(&self.connection, &requested)?,
         };
         self.next()
     }
 }
 
 impl Function {
-    fn open(&self, connection: &Arc<Connection>, requested: &Arguments) -> Result<Box<dyn Rows>> {
+    fn open(
+        &self,
+        connection: &Arc<Connection>,
+        requested: &Arguments,
+        is_aggregate: bool,
+    ) -> Result<Box<dyn Rows>> {
         Ok(match self.name {
+            dbstat::NAME => Box::new(dbstat::Scan::new(connection, requested, is_aggregate)?),
             "collation_list" => Box::new(Listed::collations()),
             "compile_options" => Box::new(Listed::names(OPTIONS)),
             "database_list" => Box::new(Listed(attached::database_list(connection).into_iter())),

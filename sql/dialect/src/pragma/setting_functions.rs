@@ -37,9 +37,12 @@ impl InternalVirtualTable for SettingTable {
         format!("CREATE TABLE x(\"{}\")", self.column)
     }
 
-    fn open(&self, _: Arc<Connection>) -> Result<Arc<RwLock<dyn InternalVirtualTableCursor>>> {
+    fn open(
+        &self,
+        connection: Arc<Connection>,
+    ) -> Result<Arc<RwLock<dyn InternalVirtualTableCursor>>> {
         let value = match self.is {
-            Some(is) => is.to_value(),
+            Some(is) => is.to_value(&connection),
             None => {
                 let client = context::current();
                 let set = client.map(|client| client.settings().get(self.name));

@@ -118,7 +118,7 @@ fn search(page: &PageContent, rowid: i64) -> Option<Found> {
 }
 
 /// Examines a page. `examine` must not read another one, which could evict this one.
-fn read<T>(
+pub(super) fn read<T>(
     pager: &Pager,
     number: i64,
     examine: impl FnOnce(&PageContent) -> Option<T>,

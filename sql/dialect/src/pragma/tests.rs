@@ -90,10 +90,9 @@ fn fixed_values() {
         assert_eq!(plan(sql).unwrap(), (text.to_owned(), None, false), "{sql}");
     }
     for sql in [
-        "PRAGMA journal_mode=delete",
         "pragma main.journal_mode = mvcc",
-        "PRAGMA \"journal_mode\"('delete')",
-        "PRAGMA [page_size] /* c */ = 512",
+        "PRAGMA \"journal_mode\"('mvcc')",
+        "PRAGMA [encoding] /* c */ = utf16",
         "PRAGMA secure_delete=1",
         "PRAGMA temp_store_directory = '/tmp'",
     ] {

@@ -84,7 +84,7 @@ impl Uses {
         uses
     }
 
-    fn of_register(&self, register: usize) -> Use {
+    pub(super) fn of_register(&self, register: usize) -> Use {
         self.0.get(register).copied().unwrap_or(Use::Any)
     }
 

@@ -11,7 +11,7 @@ use crate::compounds::merge_compound;
 use crate::conditions::{seek_past_rejected_rows, stream_or_branches};
 use crate::index_order::{distinct_by_index, partial_sort};
 use crate::many_rows::{append_index_entries, recursive_queue, window_queues};
-use crate::subqueries::{adjacent_duplicates, defer_subqueries, in_existing_index};
+use crate::subqueries::{adjacent_duplicates, in_existing_index};
 use crate::top_n_sort;
 
 /// The rules of each round. Corrections and optimizations take turns, because both recognize code that the others change.
@@ -141,15 +141,6 @@ const LOOKUPS: &[Rule<Compiled<'static>>] = &[
 ];
 
 const SUBQUERIES: &[Rule<Compiled<'static>>] = &[
-    // After `top_n_sort`, which defers subqueries further.
-    Rule {
-        name: "defer_subqueries",
-        kind: Optimization,
-        applies: |it| {
-            it.features.subroutines && it.is_optimized && it.any(defer_subqueries::may_apply)
-        },
-        apply: |it| it.optimize(defer_subqueries::edit),
-    },
     // These come last: other rules do not know the control flow that they add.
     Rule {
         name: "window_queues",

@@ -13,7 +13,6 @@ use turso_parser::ast::SortOrder;
 
 use super::first_key::FirstKey;
 use super::sort::Sort;
-use super::subqueries::{self, Subroutine};
 use crate::index_order::partial_sort::Exit;
 
 /// The first rows are sorted without any test, so that a small sort costs almost nothing more.
@@ -87,17 +86,11 @@ impl<'a> Emitter<'a> {
         programs::insert_before(program, key.position, key.load.into_iter().chain([test]))
     }
 
-    /// Skips a row that does not sort before the bound. For any other row, updates the bound and runs the `deferred`
-    /// subqueries. `call` is any function call.
-    pub(super) fn filter(
-        &self,
-        program: &mut PreparedProgram,
-        deferred: &[Subroutine],
-        call: &Insn,
-    ) -> Result {
+    /// Skips a row that does not sort before the bound. For any other row, updates the bound. `call` is any function call.
+    pub(super) fn filter(&self, program: &mut PreparedProgram, call: &Insn) -> Result {
         let filter = self.sort.filter;
         // Each block jumps only to itself and to the blocks that were appended before it.
-        let admit = subqueries::defer(program, deferred, filter..filter + 2)?;
+        let admit = self.sort.vacate_filter(program)?;
         let truncate = self.truncate(program, admit, call);
         let test = self.test_row(program, admit, truncate);
         let entry = self.find_bound(program, admit, test, call);

@@ -9,11 +9,11 @@ use ferrolite_sql_bytecode::{Insn, PreparedProgram, programs};
 
 /// Pairs of a key and the address of an instruction.
 #[derive(Default)]
-pub(crate) struct Addresses(BTreeSet<(usize, usize)>);
+pub(super) struct Addresses(BTreeSet<(usize, usize)>);
 
 impl Addresses {
     /// Returns the addresses for some keys. Those of each key are in ascending order.
-    pub(crate) fn of(&self, keys: RangeInclusive<usize>) -> impl DoubleEndedIterator<Item = usize> {
+    pub(super) fn of(&self, keys: RangeInclusive<usize>) -> impl DoubleEndedIterator<Item = usize> {
         let range = (*keys.start(), 0)..=(*keys.end(), usize::MAX);
         let pairs = (!keys.is_empty()).then(|| self.0.range(range));
         pairs.into_iter().flatten().map(|(_, address)| *address)
@@ -24,14 +24,14 @@ impl Addresses {
     }
 }
 
-pub(crate) struct Flow<'a> {
+pub(super) struct Flow<'a> {
     pub(super) program: &'a PreparedProgram,
     /// Jumps by their targets.
-    pub(crate) jumps: Addresses,
+    pub(super) jumps: Addresses,
     /// Instructions of expressions by the registers that they write.
     pub(super) writes: Addresses,
-    /// Copies and tests by the registers that they read. The result of a subquery is read in no other way.
-    pub(crate) reads: Addresses,
+    /// Copies and tests by the registers that they read.
+    pub(super) reads: Addresses,
     /// Instructions that open, position or fill a cursor, by cursor.
     cursors: Addresses,
     /// Whether the program has a `ResetOnce`.
@@ -39,7 +39,7 @@ pub(crate) struct Flow<'a> {
 }
 
 impl<'a> Flow<'a> {
-    pub(crate) fn of(program: &'a PreparedProgram) -> Self {
+    pub(super) fn of(program: &'a PreparedProgram) -> Self {
         let [mut jumps, mut writes, mut reads, mut cursors]: [Addresses; 4] = Default::default();
         let mut resets_once = false;
         for (address, instruction) in numbered(program) {
@@ -77,7 +77,7 @@ impl<'a> Flow<'a> {
         }
     }
 
-    pub(crate) fn at(&self, address: usize) -> Option<&'a Insn> {
+    pub(super) fn at(&self, address: usize) -> Option<&'a Insn> {
         programs::at(self.program, address)
     }
 

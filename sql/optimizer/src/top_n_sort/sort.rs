@@ -17,7 +17,8 @@
 use std::ops::Range;
 
 use ferrolite_sql_bytecode::operands::{expression_output, jump_targets};
-use ferrolite_sql_bytecode::{Insn, SorterOpenData};
+use ferrolite_sql_bytecode::{Insn, PreparedProgram, SorterOpenData, programs};
+use ferrolite_sql_syntax::ast::visit::Result;
 
 use super::flow::Flow;
 
@@ -49,6 +50,17 @@ pub(super) fn loop_end(first: &Insn, second: &Insn) -> Option<(usize, usize)> {
 }
 
 impl Sort {
+    /// Moves the two instructions at the filter to the end of the program, and returns their new address. The caller fills their place.
+    pub(super) fn vacate_filter(&self, program: &mut PreparedProgram) -> Result<usize> {
+        let start = programs::len(program);
+        for address in [self.filter, self.filter + 1] {
+            let moved = programs::replace(program, address, Insn::Noop)?;
+            programs::append(program, [moved]);
+        }
+        programs::append(program, [programs::goto(self.filter + 2)]);
+        Ok(start)
+    }
+
     /// Returns the sort whose `SorterNext` is at an address.
     pub(super) fn ending_at(flow: &Flow<'_>, next: usize) -> Option<Self> {
         let (count, advance) = (flow.at(next.checked_sub(1)?)?, flow.at(next)?);

@@ -10,7 +10,6 @@ use ferrolite_sql_syntax::ast::visit::Result;
 
 use super::flow::Flow;
 use super::sort::Sort;
-use super::subqueries::{self, Subroutine};
 use crate::index_order::partial_sort::Exit;
 
 pub(super) struct Stream<'a> {
@@ -60,14 +59,9 @@ impl<'a> Stream<'a> {
     }
 
     /// Returns the address of the exit, if that remains in use.
-    pub(super) fn edit(
-        self,
-        program: &mut PreparedProgram,
-        sort: &Sort,
-        deferred: &[Subroutine],
-    ) -> Result<Option<usize>> {
+    pub(super) fn edit(self, program: &mut PreparedProgram, sort: &Sort) -> Result<Option<usize>> {
         if self.has_all_keys(sort) {
-            self.bypass_sorter(program, sort, deferred)?;
+            self.bypass_sorter(program, sort)?;
             return Ok(None);
         }
         let address = self.exit.address();
@@ -75,19 +69,14 @@ impl<'a> Stream<'a> {
         Ok(Some(address))
     }
 
-    fn bypass_sorter(
-        self,
-        program: &mut PreparedProgram,
-        sort: &Sort,
-        deferred: &[Subroutine],
-    ) -> Result {
+    fn bypass_sorter(self, program: &mut PreparedProgram, sort: &Sort) -> Result {
         let next_row = sort.insert + 1;
         programs::insert_before(program, sort.start, [self.open])?;
         programs::replace(program, sort.insert, goto(self.data + 1))?;
         programs::replace(program, sort.end, goto(next_row))?;
         programs::replace(program, self.first, goto(sort.end + 1))?;
         if let Some(offset) = self.offset {
-            let rest = subqueries::defer(program, deferred, sort.filter..sort.filter + 2)?;
+            let rest = sort.vacate_filter(program)?;
             let skip = Insn::IfPos {
                 reg: offset,
                 target_pc: target(next_row),

@@ -178,16 +178,6 @@ pub fn note_compilation() {
     });
 }
 
-/// Stops a write that has an allowance at once, because it is about to read something that a restart could not restore.
-pub fn restart_now() -> Result<(), LimboError> {
-    enforce(|state| match state.run.kind {
-        Stoppable::WithTransaction | Stoppable::WithJournal if state.run.allowance.is_some() => {
-            Err(Error::AllowanceExceeded)
-        }
-        _ => Ok(()),
-    })
-}
-
 /// Stops a statement that has an allowance at once, because it is about to call a function that may block.
 pub(crate) fn refuse_blocking() -> Result<(), LimboError> {
     enforce(|state| match state.run.allowance {

@@ -28,7 +28,7 @@ use turso_parser::ast::Stmt;
 use crate::rule::Trace;
 use crate::virtual_tables::State;
 use attached::Attachments;
-use counters::{LastRowid, TotalChanges};
+use counters::TotalChanges;
 use functions::FunctionSet;
 use pending_keys::PendingKeys;
 use schema_cache::{ChangedObjects, LastSchema, RewrittenSchemas, SchemaCache};
@@ -50,7 +50,6 @@ pub struct SessionContext {
     /// The last schema that the session has found in `rewritten`.
     last: Mutex<Weak<Schema>>,
     pub changed: Mutex<Option<ChangedObjects>>,
-    pub last_rowid: LastRowid,
     pub temporary: Temporary,
     pub attached: Attachments,
     pub total_changes: TotalChanges,
@@ -99,7 +98,6 @@ impl SessionContext {
             rewritten,
             last: Mutex::default(),
             changed: Mutex::default(),
-            last_rowid: LastRowid::default(),
             temporary: Temporary::default(),
             attached: Attachments::default(),
             total_changes: TotalChanges::default(),

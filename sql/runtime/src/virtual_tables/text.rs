@@ -6,11 +6,11 @@
 //! it is changed only where it violates these rules:
 //!
 //! ```sql
-//! CREATE VIRTUAL TABLE HOUSING using FTS5('a' UNINDEXED, tokenize="ascii tokenchars '-'")
-//! CREATE VIRTUAL TABLE housing USING fts5 /* using FTS5 */("a" UNINDEXED, tokenize='ascii tokenchars ''-''')
+//! CREATE VIRTUAL TABLE t using FTS5(a)      -- t USING fts5 /* using FTS5 */(a)
+//! CREATE VIRTUAL TABLE t USING fts5("a'b")  -- t USING fts5 /* written: t USING fts5%28"a%27b"%29 */('a''b')
 //! ```
 //!
-//! The comment keeps the spelling of the module, so that clients can read it [as written](as_written).
+//! The comment lets clients read the text [as written](as_written). Its second form has all that follows the prefix, percent-encoded.
 
 use ferrolite_search::Definition;
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
@@ -19,10 +19,19 @@ use limbo_core::{Dialect as _, LimboError, SqliteDialect};
 
 const PREFIX: &str = "CREATE VIRTUAL TABLE ";
 const USING: &str = "USING";
+const WRITTEN: &str = "written: ";
+const ESCAPES: [(&str, &str); 5] = [
+    ("%", "%25"),
+    ("'", "%27"),
+    ("(", "%28"),
+    (")", "%29"),
+    ("*", "%2A"),
+];
 
 /// Returns the text to store for a CREATE VIRTUAL TABLE. As in SQLite, it has no IF NOT EXISTS and no qualifier.
 pub fn loadable_text(sql: &str) -> Result<String, LimboError> {
-    let text = respelled(sql).filter(|text| is_loadable(text));
+    let text =
+        respelled(as_written(sql).as_deref().unwrap_or(sql)).filter(|text| is_loadable(text));
     text.ok_or_else(|| {
         LimboError::ParseError(format!(
             "the quoting in this definition of a virtual table is not supported; remove the apostrophes from its names: {sql}"
@@ -37,6 +46,7 @@ fn respelled(sql: &str) -> Option<String> {
     let [name, using, module, ..] = tokens.get(position.checked_sub(1)?..)? else {
         return None;
     };
+    let whole = sql.get(name.start..tokens.last()?.end())?;
     let gap = sql.get(name.end()..using.start)?;
     let gap = if gap.trim_ascii().is_empty() {
         gap
@@ -60,21 +70,60 @@ fn respelled(sql: &str) -> Option<String> {
     };
     let written = sql.get(module.end()..tokens.last()?.end())?;
     let text = format!("{head}{written}");
-    if !written.starts_with(['/', '-']) && is_loadable(&text) {
+    let arguments = if written.starts_with(['/', '-']) || !is_loadable(&text) {
+        let arguments: Vec<_> = definition.arguments.iter().map(|it| requoted(it)).collect();
+        format!("({})", arguments.join(", "))
+    } else if whole == format!("{name}{gap}{spelled}{written}")
+        && is_spelling(spelled, &module_name)
+    {
         return Some(text);
-    }
-    let arguments: Vec<_> = definition.arguments.iter().map(|it| requoted(it)).collect();
-    Some(format!("{head}({})", arguments.join(", ")))
+    } else {
+        written.to_owned()
+    };
+    let escaped = ESCAPES
+        .iter()
+        .fold(whole.to_owned(), |text, (plain, code)| {
+            text.replace(plain, code)
+        });
+    Some(format!(
+        "{PREFIX}{name}{gap}{clause} /* {WRITTEN}{escaped} */{arguments}"
+    ))
 }
 
-/// Returns a stored text with USING and the module as they were written, if that differs.
+/// Returns a stored text as it was written, if that differs.
 pub fn as_written(sql: &str) -> Option<String> {
+    let (head, module, comment, rest) = split(sql)?;
+    let Some(escaped) = comment.strip_prefix(WRITTEN) else {
+        return is_spelling(comment, module).then(|| format!("{head}{comment}{rest}"));
+    };
+    let whole = ESCAPES
+        .iter()
+        .rfold(escaped.to_owned(), |text, (plain, code)| {
+            text.replace(code, plain)
+        });
+    // The table may have been renamed since.
+    let (old, new) = (Scanner::new(&whole).next()?, Scanner::new(head).last()?);
+    let name = if old.value().eq_ignore_ascii_case(&new.value()) {
+        old.text
+    } else {
+        new.text
+    };
+    let written = format!("{PREFIX}{name}{}", whole.get(old.end()..)?);
+    // A client's own comment must not pass for the definition.
+    let stored = respelled(&written)?;
+    let is_genuine = stored.ends_with(rest) && stored.contains(&format!("{USING} {module}"));
+    is_genuine.then_some(written)
+}
+
+/// Returns the text before USING, the module, the content of the comment after it, and the rest.
+fn split(sql: &str) -> Option<(&str, &str, &str, &str)> {
     let mut tokens = sql.starts_with(PREFIX).then(|| Scanner::new(sql))?;
     let (using, module) = (tokens.find(|it| it.is(USING))?, tokens.next()?);
-    let comment = sql.get(module.end()..)?.strip_prefix(" /* ")?;
-    let (spelled, rest) = comment.split_once(" */")?;
-    let head = sql.get(..using.start)?;
-    is_spelling(spelled, module.text).then(|| format!("{head}{spelled}{rest}"))
+    let (comment, rest) = sql
+        .get(module.end()..)?
+        .strip_prefix(" /* ")?
+        .split_once(" */")?;
+    Some((sql.get(..using.start)?, module.text, comment, rest))
 }
 
 /// Whether a text consists of USING and the name of a module, with any letter case, spacing and quotes.

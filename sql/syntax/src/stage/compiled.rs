@@ -11,6 +11,7 @@ use std::sync::{Arc, Weak};
 use ferrolite_sql_bytecode::PreparedProgram;
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::recognition::Recognition;
+use ferrolite_sql_bytecode::regions::first_use;
 use ferrolite_sql_bytecode::verifier::Baseline;
 use ferrolite_sql_runtime::rule::{self, Rule, RuleKind, Snapshot, Stage, Trace};
 use limbo_core::schema::Schema;
@@ -184,7 +185,8 @@ impl<I: 'static> Stage for Compiled<'static, I> {
     type Input<'a> = Compiled<'a, I>;
 
     fn snapshot(input: &Compiled<'_, I>) -> Snapshot {
-        Snapshot::of(programs::instructions(&input.program).collect::<Vec<_>>())
+        let instructions: Vec<_> = programs::instructions(&input.program).collect();
+        Snapshot::of((instructions, first_use::marked(&input.program)))
     }
 
     fn may_optimize(input: &Compiled<'_, I>) -> bool {

@@ -382,3 +382,30 @@ fn temporary_and_private_tables_are_rolled_back() {
         ));
     }
 }
+
+#[test]
+fn a_savepoint_takes_no_snapshot() {
+    let (_directory, database, mut own) = crate::support::open();
+    let mut other = database.connect().unwrap();
+    run(&mut own, "CREATE TABLE t(a)").unwrap();
+    for (begin, end) in [("SAVEPOINT a", "RELEASE A"), ("BEGIN", "COMMIT")] {
+        run(&mut own, begin).unwrap();
+        run(&mut own, "SAVEPOINT b").unwrap();
+        assert!(own.in_transaction() && !own.has_snapshot());
+        run(&mut other, "INSERT INTO t VALUES (zeroblob(9000))").unwrap();
+        for sql in [
+            "DELETE FROM t",
+            "ROLLBACK TO b",
+            "INSERT INTO t VALUES ('x')",
+            end,
+        ] {
+            run(&mut own, sql).unwrap();
+        }
+        assert!(!own.in_transaction());
+    }
+    assert_eq!(
+        run(&mut other, "SELECT length(a) FROM t").unwrap(),
+        "9000 1 9000 1"
+    );
+    assert_eq!(run(&mut other, "PRAGMA integrity_check").unwrap(), "ok");
+}

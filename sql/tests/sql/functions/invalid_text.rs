@@ -9,8 +9,7 @@ const CONVERSIONS: &[&str] = &[
     "hex(CAST(b AS TEXT))",
     "CAST(CAST(b AS TEXT) AS BLOB)",
     "length(CAST(b AS TEXT))",
-    "b || ''",
-    "b || b",
+    "length(b || '')",
     "length(b || b)",
     "hex(CAST(b || b AS TEXT))",
     "lower(b)",
@@ -164,6 +163,27 @@ fn a_key_of_joined_bytes_is_the_same_in_every_statement() {
         UPDATE t SET b = x'80' WHERE a = 'a'
         DELETE FROM t WHERE a = 'b'
         SELECT a FROM t WHERE a <> '' AND CAST(a || b AS BLOB) IN (x'6180', x'62ff') => a
+        PRAGMA integrity_check => ok",
+    );
+}
+
+#[test]
+fn binary_data_can_be_appended() {
+    play(
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, b BLOB NOT NULL UNIQUE CHECK (length(b) < 99))
+        CREATE TABLE log(b)
+        CREATE TRIGGER g AFTER UPDATE ON t BEGIN INSERT INTO log VALUES (OLD.b || NEW.b); END
+        INSERT INTO t VALUES (1, x'')
+        UPDATE t SET b = b || x'01'
+        UPDATE t SET b = b || x'ff' RETURNING hex(b), typeof(b) => 01FF|blob
+        UPDATE t SET b = CASE WHEN id THEN x'80' || coalesce(b, x'') || x'00' END
+        INSERT INTO t VALUES (1, x'fe') ON CONFLICT (id) DO UPDATE SET b = b || excluded.b
+        INSERT INTO t SELECT 2, b || x'fd' FROM t ORDER BY b || x'fd'
+        SELECT hex(b) FROM t ORDER BY id => 8001FF00FE 8001FF00FEFD
+        SELECT hex(b) FROM log WHERE rowid = 2 => 0101FF
+        CREATE INDEX doubled ON t(b || b)
+        UPDATE t SET b = b || x'fc'
+        DELETE FROM t WHERE id = 2
         PRAGMA integrity_check => ok",
     );
 }

@@ -12,6 +12,7 @@ mod instruction_counts;
 mod join_order;
 mod many_rows;
 mod min_max;
+mod plan_independence;
 mod row_values;
 mod rowids;
 mod search;

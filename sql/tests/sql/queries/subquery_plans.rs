@@ -231,7 +231,7 @@ fn changes_search_for_values_that_are_not_null() {
 #[test]
 fn unused_subqueries_do_not_run() {
     check(
-        "defer_subqueries",
+        "subquery_first_use",
         FEW,
         "SELECT id FROM t WHERE id < 4 AND (kind > 0 OR EXISTS (SELECT 1 FROM u WHERE +t_id = t.name))
         SELECT CASE WHEN id = 3 THEN (SELECT count(*) FROM u WHERE id < t.id * 9) END FROM t WHERE id < 30

@@ -196,10 +196,8 @@ func sqlChecks(s *suite) {
 		func(ctx context.Context, db *sql.DB, conn *sql.Conn) error {
 			for _, statement := range []string{
 				"ATTACH '/tmp/elsewhere.db' AS elsewhere",
-				"PRAGMA journal_mode = DELETE",
 				"PRAGMA journal_mode = mvcc",
-				"PRAGMA locking_mode = EXCLUSIVE",
-				"PRAGMA page_size = 8192",
+				"PRAGMA secure_delete = ON",
 			} {
 				if _, err := conn.ExecContext(ctx, statement); err == nil {
 					return fmt.Errorf("accepted: %s", statement)

@@ -6,7 +6,7 @@
 //! … WHERE u.k = t.k AND CASE WHEN (u.id IS u.id) IS NOT TRUE THEN 0 ELSE (SELECT max(a) FROM t) > 9 END
 //! ```
 //!
-//! The order determines the [first use](super::first_use) of that subquery. SQLite begins with the terms that need no row,
+//! The order determines the [first use](crate::workarounds::evaluation::first_use) of that subquery. SQLite begins with the terms that need no row,
 //! and those that an index serves. For each row it then evaluates the others as they are written, but those with a
 //! correlated subquery last. In a join the order depends on its plan, so the statement is rejected.
 

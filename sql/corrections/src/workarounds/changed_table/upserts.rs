@@ -17,9 +17,7 @@ use turso_parser::ast::{
     Expr, InsertBody, Materialized, OneSelect, Select, SelectTable, Stmt, UpsertDo, With,
 };
 
-use super::{
-    Target, conditions, cte_scope, is_correlated, joins, returning, row_scope, subquery, tables,
-};
+use super::{Target, cte_scope, is_correlated, joins, returning, row_scope, subquery, tables};
 use crate::workarounds::queries::update_derived_table::{can_flatten, can_flatten_cte};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
@@ -44,7 +42,6 @@ pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
         return Ok(());
     };
     let check = |expr: &mut Expr, changed: &[String], with: &mut Option<With>, row: &Scope<'_>| {
-        conditions::guard(expr, row)?;
         joins::check(expr, &target, row)?;
         let mut parts = Parts {
             changed: changed.to_vec(),

@@ -8,11 +8,13 @@
 //!
 //! The engine does not count the references in the definitions of an inner WITH, and does not materialize a correlated
 //! table. References from other definitions then share one plan with its cursors, so that an inner loop ends the outer one.
+//! It also computes a table anew for each part of a compound query, which shows if it calls `random()` or similar.
 
-use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::edits::nesting::nest;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Materialized, Select, Stmt, With};
 
@@ -54,39 +56,48 @@ impl Visitor for ReusedCte {
         let mut inner = InnerDefinitions::default();
         visit::select(query, &Scope::of(outer.schema), &mut inner)?;
         let all = TableReferences::within(query, outer.schema)?;
-        mark(&mut with, all, inner, self.follows_subquery, outer.schema)?;
+        // The parts of a compound query share a table only if its WITH is further out.
+        if mark(&mut with, all, inner, self.follows_subquery, outer.schema)?
+            && !query.body.compounds.is_empty()
+        {
+            nest(query);
+        }
         query.with = Some(with);
         Ok(())
     }
 }
 
-/// Marks the tables of a WITH. `all` and `inner` have the references of its query.
+/// Marks the tables of a WITH. `all` and `inner` have the references of its query. Returns whether a marked table may be nondeterministic.
 fn mark(
     with: &mut With,
     mut all: TableReferences,
     mut inner: InnerDefinitions,
     may_be_correlated: bool,
     schema: &Schema,
-) -> Result {
+) -> Result<bool> {
+    let (mut is_volatile, mut has_marked) = (false, false);
     for table in &mut with.ctes {
         visit::select(&mut table.select, &Scope::of(schema), &mut inner)?;
+        is_volatile |= ExprProperties::inside(&mut table.select, schema)?.volatile;
     }
-    if !may_be_correlated && inner.0.names().next().is_none() {
-        return Ok(());
+    let is_uncounted = may_be_correlated || is_volatile;
+    if !is_uncounted && inner.0.names().next().is_none() {
+        return Ok(false);
     }
     for table in &mut with.ctes {
         all.add(&mut table.select, schema)?;
     }
     for table in &mut with.ctes {
         let name = &table.tbl_name;
-        if (may_be_correlated || inner.0.of(name) > 0)
+        if (is_uncounted || inner.0.of(name) > 0)
             && all.of(name) > 1
             && TableReferences::within(&mut table.select, schema)?.of(name) == 0
         {
             table.materialized = Materialized::Yes;
+            has_marked = true;
         }
     }
-    Ok(())
+    Ok(has_marked && is_volatile)
 }
 
 /// Collects the references in the definitions of every WITH.

@@ -1,0 +1,132 @@
+//! Under GROUP BY, a correlated subquery in an aggregate runs only for the rows that reach its branch and pass the FILTER.
+//!
+//! ```sql
+//! SELECT sum(iif(is_json, (SELECT count(*) FROM json_each(body)), 0)) FROM event GROUP BY day
+//! SELECT sum((SELECT iif(is_json, (SELECT count(*) FROM json_each(body)), 0))) FROM event GROUP BY day
+//! ```
+//!
+//! The engine sorts the result of the subquery with the row, and evaluates the rest of the argument afterwards.
+
+use ferrolite_sql_functions::is_aggregate;
+use ferrolite_sql_syntax::ast::equivalence::operands;
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use turso_parser::ast::{Expr, Literal, Operator};
+
+use super::guard_terms::only_if;
+use super::terms::Contents;
+
+/// Each branch gets copies of all conditions before it.
+const MAX_PARTS: usize = 32;
+
+pub(crate) struct GroupedBranches;
+
+impl Visitor for GroupedBranches {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let (name, arguments, tail) = match expr {
+            Expr::FunctionCall {
+                name,
+                args,
+                filter_over,
+                ..
+            } => (name.as_str(), args.as_mut_slice(), filter_over),
+            Expr::FunctionCallStar { name, filter_over } => {
+                (name.as_str(), &mut [][..], filter_over)
+            }
+            _ => return Ok(Descend::Yes),
+        };
+        if tail.over_clause.is_some() || !is_aggregate(name, arguments.len()) {
+            return Ok(Descend::Yes);
+        }
+        let nest_argument = if is_json(name) { nest_parts } else { nest };
+        for argument in arguments {
+            nest_argument(argument, tail.filter_clause.as_deref(), scope)?;
+        }
+        if let Some(filter) = &mut tail.filter_clause {
+            nest(filter, None, scope)?;
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+fn is_json(function: &str) -> bool {
+    function.to_ascii_lowercase().starts_with("json")
+}
+
+fn may_have_subtype(value: &Expr, scope: &Scope<'_>) -> bool {
+    match value {
+        Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => false,
+        Expr::Binary(_, operator, _) => *operator == Operator::ArrowRight,
+        Expr::FunctionCall { name, .. } if is_json(name.as_str()) => true,
+        _ if let Some(column) = scope.column(value) => {
+            column.source.table().is_none_or(|it| it.btree().is_none())
+        }
+        _ => operands(value)
+            .into_iter()
+            .any(|it| may_have_subtype(it, scope)),
+    }
+}
+
+/// The sorter drops JSON subtypes, so only the parts without one are nested, each with the condition under which it is reached.
+fn nest_parts(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Result {
+    if !may_have_subtype(value, scope) {
+        return nest(value, filter, scope);
+    }
+    let parts: Vec<_> = match value {
+        Expr::Case {
+            base: None,
+            when_then_pairs,
+            else_expr,
+        } => {
+            let pairs = when_then_pairs
+                .iter_mut()
+                .flat_map(|(when, then)| [when, then]);
+            pairs.chain(else_expr).collect()
+        }
+        Expr::FunctionCall { name, args, .. }
+            if ["iif", "if"]
+                .iter()
+                .any(|it| name.as_str().eq_ignore_ascii_case(it)) =>
+        {
+            args.iter_mut().collect()
+        }
+        Expr::FunctionCall { args, .. } | Expr::Parenthesized(args) => {
+            return args
+                .iter_mut()
+                .try_for_each(|it| nest_parts(it, filter, scope));
+        }
+        _ => return Ok(()),
+    };
+    let (mut parts, mut reached) = (parts.into_iter().take(MAX_PARTS), filter.cloned());
+    while let Some(first) = parts.next() {
+        let [taken, skipped] = [Operator::Is, Operator::IsNot].map(|operator| {
+            let truth = Box::new(Expr::Literal(Literal::True));
+            let mut test = Expr::Binary(properties::bracketed(Expr::clone(first)), operator, truth);
+            reached.iter().for_each(|it| only_if(it.clone(), &mut test));
+            test
+        });
+        nest_parts(first, reached.as_ref(), scope)?;
+        parts
+            .next()
+            .map_or(Ok(()), |it| nest_parts(it, Some(&taken), scope))?;
+        reached = Some(skipped);
+    }
+    Ok(())
+}
+
+fn nest(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Result {
+    let is_unconditional = filter.is_none() && matches!(value, Expr::Subquery(_) | Expr::Exists(_));
+    if is_unconditional || !Contents::of(value, scope)?.has_correlated_query {
+        return Ok(());
+    }
+    let mut nested = value.clone();
+    filter
+        .into_iter()
+        .for_each(|it| only_if(it.clone(), &mut nested));
+    let found = ExprProperties::at([&mut nested], scope.schema)?;
+    if !found.collates && !found.volatile && !found.direct_aggregates {
+        *value = Expr::Subquery(Box::new(properties::select_value(nested)));
+    }
+    Ok(())
+}

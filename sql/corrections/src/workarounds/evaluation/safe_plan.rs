@@ -1,0 +1,142 @@
+//! A statement is planned again without hash joins if it could read the result of a subquery for the wrong row.
+//!
+//! ```sql
+//! SELECT * FROM customer c JOIN orders o ON o.id = (SELECT max(id) FROM orders WHERE customer = c.id) JOIN line ON of_order = o.id
+//! ```
+//!
+//! The engine may run a correlated subquery after the search that needs it, if that is part of the input of a hash join. It also
+//! hashes a key with a subquery once, and not for each outer row. Every program is therefore [verified](has_stale_read). Nested loops
+//! have neither fault, and use automatic indexes instead.
+//!
+//! The commands of a trigger are rewritten once for all statements, so they get the safe form if they have an outer reference.
+
+use std::cell::Cell;
+
+use ferrolite_sql_bytecode::PreparedProgram;
+use ferrolite_sql_bytecode::programs;
+use ferrolite_sql_bytecode::regions::has_stale_read;
+use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::edits::hash_joins::reading;
+use limbo_core::LimboError;
+use turso_parser::ast::{Expr, FromClause, Operator, Stmt};
+
+use super::terms::{Contents, conjuncts};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    First,
+    Rejected,
+    Safe,
+}
+
+thread_local! {
+    static ATTEMPT: Cell<Attempt> = const { Cell::new(Attempt::First) };
+}
+
+/// Restores the attempt of an enclosing compilation, also when the engine panics.
+struct Restore(Attempt);
+
+impl Drop for Restore {
+    fn drop(&mut self) {
+        ATTEMPT.set(self.0);
+    }
+}
+
+/// Runs `compile`, and repeats it with the safe form if its program is [rejected](verify).
+pub fn with_fallback<T>(mut compile: impl FnMut() -> T) -> T {
+    let _restore = Restore(ATTEMPT.replace(Attempt::First));
+    let compiled = compile();
+    if ATTEMPT.replace(Attempt::Safe) == Attempt::First {
+        return compiled;
+    }
+    drop(compiled);
+    compile()
+}
+
+/// Whether the statement that is being compiled needs the safe form.
+pub(crate) fn is_required() -> bool {
+    ATTEMPT.get() == Attempt::Safe
+}
+
+/// Rejects a program, with those that it calls, unless each result of a subquery is current wherever it is read.
+pub fn verify(program: &PreparedProgram) -> Result {
+    if !programs::any(program, &has_stale_read) {
+        return Ok(());
+    }
+    ATTEMPT.set(Attempt::Rejected);
+    Err(LimboError::ParseError(
+        "this statement is not supported, because a correlated subquery could be evaluated for the wrong row; move the subquery \
+         into FROM, and report this error"
+            .to_owned(),
+    ))
+}
+
+/// Gives each join the safe form if that is required. Otherwise only those for which the engine may panic, before there is a program.
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, is_trigger: bool) -> Result {
+    let mut references = OuterReferences(false);
+    if is_trigger {
+        visit::statement(stmt, scope, &mut references)?;
+    }
+    match references.0 || is_required() {
+        true => super::each_filter(stmt, scope, use_nested_loops),
+        false => super::each_filter(stmt, scope, avoid_mixed_keys),
+    }
+}
+
+struct OuterReferences(bool);
+
+impl Visitor for OuterReferences {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        self.0 |= scope
+            .column_through_joins(expr)
+            .is_some_and(|it| it.depth > 0);
+        Ok(Descend::Yes)
+    }
+}
+
+fn use_nested_loops(
+    from: Option<&mut FromClause>,
+    condition: &mut Option<Box<Expr>>,
+    scope: &Scope<'_>,
+) -> Result {
+    // The subquery of a search key would not run for the unmatched rows.
+    if let Some(from) = from.filter(|it| properties::has_right(it)) {
+        for (term, _) in conjuncts(Some(from), condition.as_deref_mut(), scope) {
+            if Contents::of(term, scope)?.has_correlated_query {
+                *term = properties::not_indexed(std::mem::take(term));
+            }
+        }
+    }
+    let joined = scope
+        .sources
+        .iter()
+        .filter(|_| scope.sources.len() > 1 || is_required());
+    for read in joined.filter_map(|source| reading(source, scope)) {
+        *condition = properties::both(condition.take(), Some(Box::new(read)));
+    }
+    Ok(())
+}
+
+/// The engine attributes a key to one table even if its subqueries read others.
+fn avoid_mixed_keys(
+    mut from: Option<&mut FromClause>,
+    condition: &mut Option<Box<Expr>>,
+    scope: &Scope<'_>,
+) -> Result {
+    let mut is_mixed = false;
+    for (term, _) in conjuncts(from.as_deref_mut(), condition.as_deref_mut(), scope) {
+        if let Expr::Binary(left, Operator::Equals, right) = term
+            && scope.sources.len() > 2
+        {
+            let keys = [Contents::of(left, scope)?, Contents::of(right, scope)?];
+            is_mixed |= keys.iter().all(|it| it.direct.len() == 1)
+                && keys.iter().any(|it| it.tables.len() > 1);
+        }
+    }
+    match is_mixed {
+        true => use_nested_loops(from, condition, scope),
+        false => Ok(()),
+    }
+}
