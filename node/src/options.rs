@@ -155,6 +155,9 @@ pub struct Options {
     /// Sets all internal size thresholds very low. For tests: results must not change.
     #[doc(hidden)]
     pub tiny_thresholds: bool,
+    /// The names of routes that no statement takes. For benchmarks.
+    #[doc(hidden)]
+    pub disabled_routes: Vec<String>,
     /// Replaces the measurements of the machine. For tests.
     #[doc(hidden)]
     pub resources: Option<Arc<ferrolite_sql::Resources>>,
@@ -212,6 +215,7 @@ impl Default for Options {
             revoked_certificates: None,
             dqlite_parameters: false,
             tiny_thresholds: false,
+            disabled_routes: Vec::new(),
             resources: None,
         }
     }

@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use ferrolite_wal::frames::PART_BYTES;
 
+use crate::Options;
+use crate::sessions::route::{self, Routes};
+
 /// See the [module](self).
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Thresholds {
@@ -24,6 +27,8 @@ pub(crate) struct Thresholds {
     pub(crate) runs_before_sharing: u32,
     /// After this many successive statements, a session counts as the only client of its database.
     pub(crate) sole_client_statements: u32,
+    /// Routes that no statement takes.
+    pub(crate) disabled_routes: Routes,
     /// Literals become parameters at once, and not only when they have varied.
     pub(crate) eager_shapes: bool,
     /// Rows are handed to the HTTP APIs in batches of this size.
@@ -66,6 +71,7 @@ impl Thresholds {
         group_writes: 128,
         runs_before_sharing: 8,
         sole_client_statements: 128,
+        disabled_routes: Routes::NONE,
         eager_shapes: false,
         batch_bytes: 16 << 10,
         spill_bytes: 4 << 20,
@@ -87,6 +93,7 @@ impl Thresholds {
         runs_before_sharing: 1,
         // Never, so that one client takes the paths of many.
         sole_client_statements: u32::MAX,
+        disabled_routes: Routes::NONE,
         eager_shapes: true,
         batch_bytes: 1,
         spill_bytes: 8 << 10,
@@ -97,6 +104,24 @@ impl Thresholds {
         cache_pages: Some(200),
         hash_bytes: Some(1),
     };
+
+    pub(crate) fn of(options: &Options) -> Self {
+        let is_off = |name: &str| {
+            options
+                .disabled_routes
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(name))
+        };
+        let disabled = route::OPTIONAL
+            .into_iter()
+            .filter(|it| is_off(&format!("{it:?}")));
+        let mut thresholds = Self::new(options.tiny_thresholds);
+        thresholds.disabled_routes = disabled.fold(Routes::NONE, Routes::with);
+        if is_off("sole-client") {
+            thresholds.sole_client_statements = u32::MAX;
+        }
+        thresholds
+    }
 
     pub(crate) const fn new(tiny: bool) -> Self {
         if tiny { Self::TINY } else { Self::STANDARD }

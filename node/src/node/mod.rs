@@ -80,7 +80,7 @@ const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Node {
     id: u64,
     address: String,
-    handle: Handle,
+    pub(crate) handle: Handle,
     addresses: Arc<Addresses>,
     calls: Arc<Connector>,
     host: Arc<NodeHost>,

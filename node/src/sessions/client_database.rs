@@ -38,7 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_memory::Charge;
-use ferrolite_sql::{Functions, Settings};
+use ferrolite_sql::{ClientState, Functions};
 use ferrolite_sql_text::transaction::Savepoints;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
@@ -46,12 +46,9 @@ use ferrolite_wire::ErrorCode;
 pub(crate) use self::open::{Create, OpenOptions, require_database, wait_until_serving};
 pub(super) use self::placeholder::UNUSED_LOG_BYTES;
 pub(super) use self::retry::{Attempt, REOPEN_PAUSE, Source};
-use super::change_counters::SessionCounters;
-use super::client_session::{ClientSession, Effect};
+use super::client_session::ClientSession;
 use super::failure::Failure;
-use super::group_commit::queue::{self, WriteOutcome, WriteRequest};
 use super::interrupts::Interrupts;
-use super::params::Params;
 use super::staleness::{Setting, Staleness};
 use super::statements::Statements;
 use super::text::Text;
@@ -115,8 +112,7 @@ pub(crate) enum SessionState {
 pub(crate) struct Parked {
     /// Compiled again when the next session uses them.
     pub(super) statements: Statements,
-    pub(super) counters: SessionCounters,
-    pub(super) settings: Settings,
+    pub(super) state: ClientState,
     /// Present after an [`eviction`].
     deletion: Option<DeletionWatch>,
 }
@@ -203,7 +199,7 @@ impl ClientDatabase {
     pub(crate) fn effective_busy_timeout(&self) -> Duration {
         let wish = match &self.state {
             SessionState::Open(session) => session.sql.busy_timeout(),
-            SessionState::Parked(parked) => parked.settings.busy_timeout(),
+            SessionState::Parked(parked) => parked.state.settings.busy_timeout(),
             SessionState::Away => None,
         };
         wish.or(self.client_busy_timeout)
@@ -258,8 +254,7 @@ impl ClientDatabase {
         self.attachments.park();
         self.state = match std::mem::replace(&mut self.state, SessionState::Away) {
             SessionState::Open(session) => SessionState::Parked(Box::new(Parked {
-                counters: session.counters.for_new_session(&session.sql),
-                settings: session.sql.settings(),
+                state: session.sql.client_state(),
                 statements: session.statements.released(),
                 deletion: None,
             })),
@@ -345,37 +340,6 @@ impl ClientDatabase {
                 }
                 Err(Failure::engine_failed())
             }
-        }
-    }
-
-    /// Runs a write in a group commit if possible. Returns the parameters if the client's own session has to run it.
-    async fn try_group_commit(
-        &mut self,
-        text: &Text,
-        params: Arc<Params>,
-    ) -> Result<Result<(Effect, usize), Arc<Params>>, Failure> {
-        let shareable = self.session()?.shareable(text);
-        let Some((sql, offset)) = shareable.filter(|_| !params.is_large()) else {
-            return Ok(Err(params));
-        };
-        let (database, busy_timeout) = (
-            Arc::clone(&self.session()?.database),
-            self.effective_busy_timeout(),
-        );
-        let request = WriteRequest {
-            sql,
-            params: params.into_small(),
-            user: self.user.clone(),
-        };
-        match queue::run(&self.handle, &database, request, busy_timeout).await {
-            WriteOutcome::Done(result) => {
-                let session = self.session()?;
-                let changed = result.inspect_err(|_| session.counters.shared_failed())?;
-                session.meter.ran(None, changed.reads);
-                Ok(Ok((session.counters.shared(changed), offset)))
-            }
-            WriteOutcome::Returned(returned) => Ok(Err(Arc::new(Params::new(returned)))),
-            WriteOutcome::Failed(failure) => Err(failure),
         }
     }
 

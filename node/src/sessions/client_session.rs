@@ -17,6 +17,7 @@ mod admission;
 pub(crate) mod attachments;
 mod ending;
 mod memory;
+mod routing;
 mod rows;
 mod shared_reads;
 mod sole_client;
@@ -25,7 +26,7 @@ mod transaction;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use ferrolite_sql::{BorrowedThread, Error, Functions, Session, Slice, WriteLock};
+use ferrolite_sql::{Counters, Error, Functions, Session, Slice, WriteLock};
 use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
@@ -36,12 +37,11 @@ use self::memory::SessionMemory;
 use self::shared_reads::SharedReads;
 use self::sole_client::Streak;
 use self::transaction::Transaction;
-use super::change_counters::SessionCounters;
 use super::failure::Failure;
-use super::group_commit::queue::GroupCommit;
 use super::meter::{self, Meter};
 use super::params::{self, Params};
 use super::result_set::ResultHeader;
+use super::route::{Route, Routes};
 use super::snapshots::{HeldSnapshot, WRITES, is_too_old};
 use super::statements::{CachedStatement, Cost, Statements};
 use super::text::Text;
@@ -58,14 +58,13 @@ pub(super) const MAX_BEHIND_BYTES: u64 = 64 << 20;
 /// A client's session on an open database.
 pub(crate) struct ClientSession {
     pub(crate) database: Arc<LiveDatabase>,
-    /// The database's group commit queue.
-    shared: Arc<GroupCommit>,
     shared_reads: SharedReads,
     streak: Streak,
     /// The engine's session.
     pub(crate) sql: Session,
     pub(super) statements: Statements,
-    pub(super) counters: SessionCounters,
+    /// Tests assert that a statement has reached its route.
+    pub(super) taken_routes: Routes,
     pub(super) meter: Meter,
     memory: SessionMemory,
     handle: Handle,
@@ -106,6 +105,15 @@ pub(crate) struct ClientSession {
 pub(crate) struct Effect {
     pub(crate) last_insert_id: i64,
     pub(crate) rows_affected: i64,
+}
+
+impl From<Counters> for Effect {
+    fn from(counters: Counters) -> Self {
+        Self {
+            last_insert_id: counters.last_insert_rowid,
+            rows_affected: counters.changes,
+        }
+    }
 }
 
 /// The kind of thread on which a statement runs. See the [module](self).
@@ -160,8 +168,6 @@ pub(crate) type RunResult<T> = Result<Ended<T>, Blocked>;
 #[derive(Debug)]
 pub(crate) struct Ended<T> {
     pub(super) result: Result<T, Error>,
-    /// The offset after the statement.
-    pub(super) offset: usize,
     pub(super) ending: Ending,
     /// Set if only a slice has completed, so that the statement must run again.
     pub(super) next_slice: Option<Slice>,
@@ -201,14 +207,13 @@ impl ClientSession {
                 || linked.interrupts()
         });
         Ok(Self {
-            shared: GroupCommit::of(&database)?,
             shared_reads: SharedReads::default(),
             streak: Streak::default(),
             database,
             sql,
             statements: Statements::new(&handle.store.memory.prepared),
             memory: SessionMemory::new(&handle.store.memory.account),
-            counters: SessionCounters::default(),
+            taken_routes: Routes::NONE,
             meter: Meter::default(),
             handle: handle.clone(),
             transaction: Transaction::default(),
@@ -268,56 +273,6 @@ impl ClientSession {
     fn has_large_transaction(&self) -> bool {
         self.transaction.instructions > self.thresholds.light_instructions
             && self.sql.in_transaction()
-    }
-
-    /// The mode in which a statement is tried first.
-    pub(super) fn mode(&self, text: &Text, params: &Params) -> ExecutionMode {
-        if params.is_large() || !self.handle.places.is_inline_allowed() {
-            return ExecutionMode::Blocking;
-        }
-        let known = self.statements.get(text);
-        let cost = known.map_or(Cost::Unknown, |cached| cached.cost);
-        // Committing a large transaction is slow and cannot be interrupted.
-        let is_large = self.has_large_transaction();
-        let inline = match cost {
-            Cost::Light => {
-                !(is_large && known.is_some_and(|it| it.statement.is_transaction_control()))
-            }
-            Cost::Unknown => !is_large && self.handle.places.may_try(),
-            Cost::Heavy => false,
-        };
-        if inline {
-            ExecutionMode::Inline
-        } else {
-            ExecutionMode::Blocking
-        }
-    }
-
-    /// If the statement may join a group commit, begins to measure it, and returns its SQL and the offset after it.
-    pub(super) fn shareable(&mut self, text: &Text) -> Option<(Arc<str>, usize)> {
-        if self.streak.is_sole()
-            || self.sql.is_bound()
-            || !self.counters.shares()
-            || self.attached.is_some()
-            || self.refuses_writes
-            || self.has_own_functions
-            || !self.handle.places.is_inline_allowed()
-        {
-            return None;
-        }
-        // On a nearly full disk, each write is admitted individually.
-        if self.handle.store.space.is_short() {
-            return None;
-        }
-        let cached = self.statements.get(text)?;
-        let shareable = cached.cost != Cost::Heavy && cached.statement.is_shareable();
-        if !shareable {
-            return None;
-        }
-        let table = &self.handle.store.counters.statements;
-        self.meter
-            .begin(table, &self.sql, cached.stats(table, &self.database.name));
-        Some((Arc::clone(&cached.sql), text.after(&cached.statement)))
     }
 
     /// The instruction allowance in this mode.
@@ -385,12 +340,13 @@ impl ClientSession {
         text: &Text,
         params: &Params,
         grants: Grants,
-        mode: ExecutionMode,
+        route: Route,
         work: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
     ) -> RunResult<T> {
-        if mode == ExecutionMode::Inline && BorrowedThread::is_current() && !self.may_borrow(text) {
-            return Err(Blocked::ExceedsInlineBudget);
-        }
+        let mode = match route {
+            Route::Reader | Route::Inline => ExecutionMode::Inline,
+            _ => ExecutionMode::Blocking,
+        };
         self.begin();
         let mut cached = match self.statement(text, mode)? {
             Ok(cached) => cached,
@@ -401,12 +357,11 @@ impl ClientSession {
             {
                 return Err(restart);
             }
-            Err(error) => return Ok(self.ended(Err(error), text.start(), mode, false)),
+            Err(error) => return Ok(self.ended(Err(error), mode, false)),
         };
         let table = &self.handle.store.counters.statements;
         self.meter
             .begin(table, &self.sql, cached.stats(table, &self.database.name));
-        let offset = text.after(&cached.statement);
         let control = cached.statement.is_transaction_control();
         cached.statement.allow_slices(grants.slice);
         // A large write would fill a larger cache with changed pages, which its commit copies.
@@ -424,7 +379,7 @@ impl ClientSession {
         let admitted = self.admit(&mut cached, grants, mode);
         let before_snapshot = self.before_snapshot();
         let mut result = admitted.map(|permit| {
-            self.run_shared_or_own(&mut cached, mode, |session, cached| {
+            self.run_shared_or_own(&mut cached, route, |session, cached| {
                 session.run(cached, params, permit, mode, work)
             })
         });
@@ -445,13 +400,13 @@ impl ClientSession {
         }
         let outcome = match result {
             Ok(result) => self
-                .conclude(result, offset, mode, control, before_snapshot)
+                .conclude(result, mode, control, before_snapshot)
                 .map(|ended| Ended {
                     next_slice,
                     ..ended
                 }),
             Err(Blocked::SnapshotPassed) => {
-                Ok(self.ended(Err(Error::stale_snapshot()), offset, mode, false))
+                Ok(self.ended(Err(Error::stale_snapshot()), mode, false))
             }
             Err(blocked) => Err(blocked),
         };
@@ -459,13 +414,6 @@ impl ClientSession {
             self.sql.release_cache();
         }
         outcome
-    }
-
-    /// Whether a statement may run on an embedded client's thread, whose stack may be small: it is a compiled query
-    /// that compiles nothing while it runs.
-    fn may_borrow(&mut self, text: &Text) -> bool {
-        let cached = self.statements.get_mut(text);
-        cached.is_some_and(|cached| cached.statement.is_shareable_query())
     }
 
     /// Starts the bookkeeping for a new transaction, unless one is open.
@@ -517,21 +465,16 @@ impl ClientSession {
         let writes_much = params.is_large() && writes;
         let by_itself = writes_much && !self.sql.in_transaction();
         let may_defer = writes && self.may_defer_commit(&cached.statement);
-        let (copies, admitted) = match self.admit_memory(cached, params, writes_much) {
+        let (copies, mut ready) = match self.admit_memory(cached, params, writes_much) {
             Ok(copies) => (copies, Ok(())),
             Err(refusal) => (None, Err(refusal)),
         };
-        let mut ready = admitted.and_then(|()| self.counters.before(&self.sql, &cached.statement));
         if by_itself || may_defer {
             ready = ready.and_then(|()| params::control(&self.sql, "BEGIN IMMEDIATE"));
         }
         let mut result = ready
-            .and_then(|()| params.bind(&mut cached.statement, writes_much))
-            .and_then(|()| {
-                let result = work(self, cached);
-                self.counters.note_changes(&self.sql, &cached.statement);
-                result
-            });
+            .and_then(|()| params.bind(&self.sql, cached, writes_much))
+            .and_then(|()| work(self, cached));
         self.meter
             .ran(Some(begun), meter::reads(&mut cached.statement));
         let reset = cached.statement.reset();
@@ -565,9 +508,6 @@ impl ClientSession {
         self.settle_memory(cached, result.is_ok());
         self.transaction.may_have_changed_schema |= !cached.statement.is_ordinary();
         let changes_schema = cached.statement.may_change_schema();
-        if changes_schema {
-            self.shared.schema_changed();
-        }
         if let Err(error) = &result
             && self.attached.is_none()
         {
@@ -609,7 +549,6 @@ impl ClientSession {
     fn conclude<T>(
         &mut self,
         mut result: Result<T, Error>,
-        offset: usize,
         mode: ExecutionMode,
         control: bool,
         before_snapshot: Option<u64>,
@@ -633,7 +572,7 @@ impl ClientSession {
         if in_transaction || self.opening.is_some() {
             self.note_transaction(before_snapshot, result.is_ok());
         }
-        let ended = self.ended(result, offset, mode, control);
+        let ended = self.ended(result, mode, control);
         match &ended.result {
             Err(Error::Busy) => Err(Blocked::Retry),
             // New schemas were replicated faster than the statement could be compiled.
@@ -647,14 +586,12 @@ impl ClientSession {
     fn ended<T>(
         &mut self,
         result: Result<T, Error>,
-        offset: usize,
         mode: ExecutionMode,
         control: bool,
     ) -> Ended<T> {
         self.note_attached_snapshots(false);
         Ended {
             result,
-            offset,
             ending: self.ending(mode, control),
             next_slice: None,
         }

@@ -15,11 +15,10 @@
 //!
 //! The handle owns a [`ClientSession`](client_session::ClientSession) on the engine, which runs cached [`statements`]
 //! and waits for the write lock. Small writes of many clients share a [`group_commit`], and their repeated queries
-//! share [`readers`]. No response is sent before a quorum has everything that it reports or can have seen
+//! share [`readers`], as their [`route`] says. No response is sent before a quorum has everything that it reports or can have seen
 //! ([`commit_wait`]). Followers also serve [`stale`] and [`linearizable`] reads.
 //! [`export`] and [`import`] transfer whole databases by pages.
 
-pub(crate) mod change_counters;
 pub(crate) mod client_database;
 pub(crate) mod client_session;
 pub(crate) mod commit_wait;
@@ -36,6 +35,7 @@ pub(crate) mod params;
 mod readers;
 pub(crate) mod replica_histories;
 pub(crate) mod result_set;
+pub(crate) mod route;
 pub(crate) mod snapshots;
 pub(crate) mod stale;
 pub(crate) mod staleness;

@@ -6,16 +6,24 @@
 //! wrapped in a transaction, and its statement is dropped before the commit. At most three copies then exist at a time
 //! instead of six.
 
+mod combine;
+mod runs;
+
 use std::sync::Arc;
 
-use ferrolite_sql::{Error, Session, Statement};
+use ferrolite_sql::error::code;
+use ferrolite_sql::{Error, Session};
 use ferrolite_wire::Value;
 use parking_lot::Mutex;
 
+pub(super) use self::runs::Runs;
+use super::route::Load;
+use super::statements::CachedStatement;
 use super::values::value_ref;
 
 /// Parameters are large if their strings and blobs exceed this many bytes.
 pub(crate) const LARGE_BYTES: usize = 1 << 20;
+const TINY_BYTES: usize = 8 << 10;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -23,6 +31,7 @@ pub(crate) enum Params {
     Small(Vec<Value>),
     /// `None` once the values have been moved into the engine.
     Large(Mutex<Option<Vec<Value>>>),
+    Many(Arc<Mutex<Runs>>),
 }
 
 impl Params {
@@ -31,6 +40,15 @@ impl Params {
             Self::Large(Mutex::new(Some(values)))
         } else {
             Self::Small(values)
+        }
+    }
+
+    pub(super) fn load(&self) -> Load {
+        match self {
+            Self::Small(values) if content_bytes(values) <= TINY_BYTES => Load::Tiny,
+            Self::Small(_) => Load::Small,
+            Self::Large(_) => Load::Large,
+            Self::Many(_) => Load::Many,
         }
     }
 
@@ -58,26 +76,22 @@ impl Params {
         match self {
             Self::Small(values) => bytes(values, false),
             Self::Large(values) => bytes(values.lock().as_deref().unwrap_or_default(), last),
-        }
-    }
-
-    /// Returns the values for a group commit. Must not be called on large parameters.
-    pub(super) fn into_small(self: Arc<Self>) -> Vec<Value> {
-        match Arc::try_unwrap(self) {
-            Ok(Self::Small(values)) => values,
-            Ok(Self::Large(_)) => Vec::new(),
-            Err(shared) => match &*shared {
-                Self::Small(values) => values.clone(),
-                Self::Large(_) => Vec::new(),
-            },
+            Self::Many(_) => 0,
         }
     }
 
     /// Binds the parameters to a statement. On the `last` attempt, large values are moved instead of copied.
-    pub(super) fn bind(&self, statement: &mut Statement, last: bool) -> Result<(), Error> {
+    pub(super) fn bind(
+        &self,
+        session: &Session,
+        cached: &mut CachedStatement,
+        last: bool,
+    ) -> Result<(), Error> {
+        let statement = &mut cached.statement;
         let values = match self {
             Self::Small(values) => return statement.bind(values.iter().map(value_ref)),
             Self::Large(values) => values,
+            Self::Many(runs) => return runs.lock().advance(session, cached),
         };
         let mut values = values.lock();
         let Some(kept) = values.as_ref() else {
@@ -133,13 +147,22 @@ pub(super) fn control(session: &Session, sql: &str) -> Result<(), Error> {
     session.step(&mut statement).map(drop)
 }
 
-/// Commits the transaction around a large write, or rolls it back if the write has failed.
+/// Commits the transaction around an autocommit write, or rolls it back.
 pub(super) fn end<T>(session: &Session, written: Result<T, Error>) -> Result<T, Error> {
     // This commit cannot be retried on another thread.
     session.set_allowance(None);
-    let ended = written.and_then(|value| control(session, "COMMIT").map(|()| value));
+    let ended = match is_kept(session, &written) {
+        true => control(session, "COMMIT").and(written),
+        false => written,
+    };
     if ended.is_err() && session.in_transaction() {
         control(session, "ROLLBACK")?;
     }
     ended
+}
+
+/// Whether such a transaction is to be committed. OR FAIL keeps the rows before the one that violates a constraint.
+pub(super) fn is_kept<T>(session: &Session, written: &Result<T, Error>) -> bool {
+    let error = written.as_ref().err();
+    error.is_none_or(|it| it.code() & 0xff == code::CONSTRAINT && session.in_transaction())
 }

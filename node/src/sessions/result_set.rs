@@ -5,14 +5,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ferrolite_memory::{Account, Charge, Purpose};
 use ferrolite_sql::error::code;
-use ferrolite_sql::{Columns, Error, Exceeded, Statement, Step, ValueRef};
+use ferrolite_sql::{Columns, Counters, Error, Exceeded, Statement, Step, ValueRef};
 use ferrolite_wire::Value;
 
 use super::client_session::{ClientSession, Effect};
 use super::failure::Failure;
 use super::params::LARGE_BYTES;
 use super::statements::CachedStatement;
-use super::streaming::{Check, RowFormat, Sink};
+use super::streaming::{Check, Client, RowFormat, Sink};
 use super::text::Original;
 
 /// A smaller part is not charged. Only a few are queued for each client.
@@ -39,7 +39,7 @@ pub(crate) struct ResultHeader {
 }
 
 /// The outcome of a successful statement.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct ExecSummary {
     /// The rows that the statement changed directly, and the session's last inserted rowid.
     pub(crate) effect: Effect,
@@ -47,6 +47,60 @@ pub(crate) struct ExecSummary {
     pub(crate) parameters: usize,
     /// The offset after the statement, relative to its start.
     pub(crate) end: usize,
+}
+
+impl ExecSummary {
+    pub(super) fn of(statement: &Statement, counters: Counters) -> Self {
+        Self {
+            effect: counters.into(),
+            parameters: statement.parameter_count(),
+            end: statement.tail(),
+        }
+    }
+}
+
+/// The format that discards all rows.
+impl RowFormat for ExecSummary {
+    type Part = Self;
+
+    fn make(
+        session: &mut ClientSession,
+        cached: &mut CachedStatement,
+        _: &mut impl Sink<Self>,
+    ) -> Result<Self, Error> {
+        while session.sql.step(&mut cached.statement)? == Step::Row {}
+        Ok(Self::of(&cached.statement, session.sql.counters()))
+    }
+
+    fn of_setting(_: Option<(&str, Value)>, end: usize) -> Result<Self, Failure> {
+        Ok(Self {
+            end,
+            ..Self::default()
+        })
+    }
+
+    fn of_write(done: Self) -> Result<Self, Failure> {
+        Ok(done)
+    }
+
+    fn restate(done: &mut Self, original: Original) {
+        (done.end, done.parameters) = (original.len, original.parameters);
+    }
+
+    fn bytes(_: &Self) -> usize {
+        0
+    }
+
+    fn shows(_: &Self) -> bool {
+        false
+    }
+}
+
+impl Client<Self> for ExecSummary {
+    async fn take(&mut self, done: Self) -> Result<(), Failure> {
+        *self = done;
+        Ok(())
+    }
 }
 
 /// One part of a result.
@@ -107,9 +161,8 @@ impl Part {
             only_reads: true,
         };
         let done = ExecSummary {
-            effect: Effect::default(),
-            parameters: 0,
             end,
+            ..ExecSummary::default()
         };
         Self {
             values: value.into_iter().collect(),
@@ -166,7 +219,6 @@ impl Part {
 
 impl<const IS_FINITE: bool> RowFormat for Values<IS_FINITE> {
     type Part = Part;
-    const GROUP_COMMIT: bool = true;
     const CHECK: Option<Check<Part>> = if IS_FINITE {
         Some(Part::check_finite)
     } else {
@@ -178,7 +230,6 @@ impl<const IS_FINITE: bool> RowFormat for Values<IS_FINITE> {
         cached: &mut CachedStatement,
         sink: &mut impl Sink<Self>,
     ) -> Result<Part, Error> {
-        let rowid = session.sql.last_insert_rowid();
         let changes = session.sql.total_changes();
         // The columns are final only after the first step.
         let mut step = session.sql.step(&mut cached.statement)?;
@@ -208,19 +259,11 @@ impl<const IS_FINITE: bool> RowFormat for Values<IS_FINITE> {
             }
             step = session.sql.step(&mut cached.statement)?;
         }
-        let statement = &cached.statement;
-        let mut effect = session.counters.known();
-        if may_change_rows(statement) {
-            effect = session.counters.after(&session.sql, statement, rowid);
-            if session.sql.total_changes() == changes {
-                effect.rows_affected = 0;
-            }
+        let mut done = ExecSummary::of(&cached.statement, session.sql.counters());
+        if !may_change_rows(&cached.statement) || session.sql.total_changes() == changes {
+            done.effect.rows_affected = 0;
         }
-        part.done = Some(ExecSummary {
-            effect,
-            parameters: statement.parameter_count(),
-            end: statement.tail(),
-        });
+        part.done = Some(done);
         Ok(part.settled())
     }
 
@@ -234,7 +277,7 @@ impl<const IS_FINITE: bool> RowFormat for Values<IS_FINITE> {
 
     fn restate(part: &mut Part, original: Original) {
         if let Some(done) = &mut part.done {
-            (done.end, done.parameters) = (original.len, original.parameters);
+            ExecSummary::restate(done, original);
         }
     }
 

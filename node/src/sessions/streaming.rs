@@ -39,7 +39,7 @@ pub(crate) trait RowFormat: Sized + 'static {
     /// A batch of rows.
     type Part: Send + 'static;
     /// Whether a write that is run for this format may join a [group commit](super::group_commit).
-    const GROUP_COMMIT: bool;
+    const GROUP_COMMIT: bool = true;
     /// Returns an error if the format cannot represent a part. A write that returns such a part is undone.
     const CHECK: Option<Check<Self::Part>> = None;
 

@@ -9,11 +9,10 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::client_database::{ClientDatabase, REOPEN_PAUSE};
-use super::client_session::{Blocked, ExecutionMode, Grants, LockRequest};
+use super::client_session::{Blocked, Grants, LockRequest};
 use super::failure::Failure;
 use super::interrupts::Interrupts;
-use super::params::Params;
-use super::text::Text;
+use super::route::{Route, Routes};
 use crate::databases::live::LiveDatabase;
 use crate::metrics::Client;
 use crate::scheduling::permits::{Purpose, WorkerPermits};
@@ -28,9 +27,9 @@ const UNREAD: &str = "database is locked: all threads for queries wait for clien
 
 /// The state of a statement across its attempts in one session.
 pub(super) struct Execution {
-    pub(super) params: Arc<Params>,
-    pub(super) mode: ExecutionMode,
-    pub(super) grants: Grants,
+    pub(super) excluded: Routes,
+    grants: Grants,
+    is_long: bool,
     slice: Option<Slice>,
     restarts: u8,
     places: Arc<WorkerPermits>,
@@ -42,22 +41,22 @@ pub(super) struct Execution {
 
 impl Drop for Execution {
     fn drop(&mut self) {
-        if self.mode == ExecutionMode::Blocking {
+        if self.is_long {
             self.client.long_run_ends();
         }
     }
 }
 
 impl Execution {
-    pub(super) fn new(
-        database: &mut ClientDatabase,
-        text: &Text,
-        params: Arc<Params>,
-    ) -> Result<Self, Failure> {
+    pub(super) fn new(database: &mut ClientDatabase) -> Result<Self, Failure> {
         let effective_busy_timeout = database.effective_busy_timeout();
-        let mut work = Self {
-            mode: database.session()?.mode(text, &params),
-            params,
+        Ok(Self {
+            excluded: database
+                .session()?
+                .thresholds
+                .disabled_routes
+                .with(Route::Shape),
+            is_long: false,
             grants: Grants::default(),
             slice: None,
             restarts: 0,
@@ -66,29 +65,27 @@ impl Execution {
             busy_timeout: effective_busy_timeout,
             deadline: Instant::now() + effective_busy_timeout,
             client: Arc::clone(&database.client),
-        };
-        work.observe();
-        Ok(work)
+        })
     }
 
-    /// Lets the status page see the next attempt, if that may take long.
-    fn observe(&mut self) {
-        if self.mode == ExecutionMode::Blocking {
-            self.grants.observer = Some(Arc::clone(&self.client));
+    /// Returns what an attempt in the client's session has acquired.
+    pub(super) fn begin(&mut self, route: Route) -> Grants {
+        self.excluded = self.excluded.with(Route::Group).with(Route::Reader);
+        if !matches!(route, Route::Reader | Route::Inline) {
+            (self.is_long, self.excluded) = (true, self.excluded.with(Route::Inline));
+        }
+        Grants {
+            observer: self.is_long.then(|| Arc::clone(&self.client)),
+            slice: self.slice,
+            is_last_attempt: self.restarts >= MAX_RESTARTS,
+            ..std::mem::take(&mut self.grants)
         }
     }
 
-    /// Prepares the next slice of a statement. It queues for the write lock like a new statement.
-    pub(super) fn resume(&mut self, slice: Slice) {
-        self.slice = Some(slice);
-        self.grants.slice = self.slice;
+    /// Continues on another route, possibly with the next slice. The statement queues for the write lock like a new one.
+    pub(super) fn leave(&mut self, route: Route, slice: Option<Slice>) {
+        (self.excluded, self.slice) = (self.excluded.with(route), slice);
         self.deadline = Instant::now() + self.busy_timeout;
-        self.use_blocking_thread();
-    }
-
-    pub(super) fn use_blocking_thread(&mut self) {
-        self.mode = ExecutionMode::Blocking;
-        self.observe();
     }
 
     /// Waits for what the next attempt needs.
@@ -125,13 +122,10 @@ impl Execution {
                 let paused = pause_until(self.deadline).await;
                 paused.map_err(|_| Failure::from(short))?;
             }
-            Blocked::ExceedsInlineBudget => self.mode = ExecutionMode::Blocking,
+            Blocked::ExceedsInlineBudget => self.excluded = self.excluded.with(Route::Inline),
             Blocked::SnapshotPassed => return Err(Error::stale_snapshot().into()),
             Blocked::Refused(failure) => return Err(failure),
         }
-        self.grants.slice = self.slice;
-        self.grants.is_last_attempt = self.restarts >= MAX_RESTARTS;
-        self.observe();
         Ok(())
     }
 

@@ -1,8 +1,7 @@
 //! The pool of idle HTTP sessions.
 //!
 //! Opening a session costs more than a small statement, and a reused session has its statements compiled already. A
-//! session without state is therefore kept for the next client of its database. One whose engine still has the change
-//! counters of earlier writes is reused only for the same user. A session is closed early if the node needs to close
+//! session without state is therefore kept for the next client of its database. It is closed early if the node needs to close
 //! its database.
 
 use std::sync::{Arc, OnceLock};
@@ -53,14 +52,11 @@ struct Waiting {
 }
 
 impl Pool {
-    /// Takes a session on the database `name` for the holder of `permit`.
-    pub(super) fn take(&self, name: &str, permit: &Permit) -> Option<PooledSession> {
+    /// Takes a session on the database `name`.
+    pub(super) fn take(&self, name: &str) -> Option<PooledSession> {
         let mut waiting = self.waiting.lock();
         let mut sessions = waiting.sessions.iter();
-        let found = sessions.rposition(|(_, kept)| {
-            kept.database.name == name
-                && (!kept.database.has_counters() || kept.permit.has_sender_of(permit))
-        })?;
+        let found = sessions.rposition(|(_, kept)| kept.database.name == name)?;
         let (_, kept) = waiting.sessions.remove(found);
         drop(waiting);
         // The database may have been closed or deleted meanwhile.

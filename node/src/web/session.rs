@@ -88,7 +88,7 @@ impl WebSession {
             return Err(Failure::new(ErrorCode::AUTH, "not authorized"));
         }
         let staleness = staleness(reads);
-        let mut kept = match pool.take(name, permit) {
+        let mut kept = match pool.take(name) {
             Some(kept) => kept,
             None => {
                 check_name(name)?;

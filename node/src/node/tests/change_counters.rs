@@ -1,4 +1,4 @@
-//! The [counters](crate::sessions::change_counters) of a client do not depend on the session that ran its writes.
+//! The counters of a client do not depend on the session that ran its writes.
 
 use super::*;
 
@@ -39,6 +39,35 @@ async fn changes_after_group_commits() {
             rows.unwrap(),
             [[Value::Integer(expected)]],
             "{statements:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_rowid_is_the_clients_own() {
+    let directory = tempfile::tempdir().unwrap();
+    let builder = Node::builder(1, "127.0.0.1:0", directory.path());
+    let node = builder.bootstrap().start().await.unwrap();
+    let schema = "CREATE TABLE t(n); CREATE TABLE line(of DEFAULT (last_insert_rowid()))";
+    let mut own = session(&node, "app", schema).await;
+    let mut other = session(&node, "app", "SELECT 1").await;
+    let add = "INSERT INTO t VALUES (0)";
+    let inserts = [
+        add,
+        "INSERT INTO t VALUES (0) RETURNING n",
+        "WITH w AS (SELECT 0) INSERT INTO t SELECT * FROM w",
+    ];
+    for (round, insert) in (0..9).zip(inserts.iter().cycle()) {
+        query(&mut own, insert, Vec::new()).await.unwrap();
+        query(&mut other, add, Vec::new()).await.unwrap();
+        query(&mut own, "INSERT INTO line DEFAULT VALUES", Vec::new())
+            .await
+            .unwrap();
+        let stored = query(&mut other, "DELETE FROM line RETURNING of", Vec::new()).await;
+        assert_eq!(
+            stored.unwrap(),
+            [[Value::Integer(2 * round + 1)]],
+            "{insert}"
         );
     }
 }

@@ -131,7 +131,7 @@ impl ClientDatabase {
                     .sql
                     .set_attachment(&alias, &name, Err(Error::Closed))?;
             }
-            session.counters.note_session_state(&session.sql)
+            Ok::<(), Error>(())
         };
         Ok(self.run_with_permit(restore).await??)
     }

@@ -15,6 +15,7 @@ use crate::sessions::client_session::{ClientSession, ExecutionMode, Uncompiled};
 use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
 use crate::sessions::result_set::ResultHeader;
+use crate::sessions::route::{Load, Route};
 use crate::sessions::staleness::Setting;
 use crate::sessions::text::{Text, has_tail, may_have_tail};
 
@@ -27,6 +28,7 @@ impl ClientDatabase {
         let source = Arc::clone(&sql);
         let mut text = Text::Sql { sql, at: 0 };
         if !self.find(&mut text)
+            && self.takes(Route::Shape, &text, Load::Tiny)
             && let Some(original) = self.substitute(&mut text, &mut Vec::new()).await
         {
             self.describe(&text).await?;

@@ -13,7 +13,7 @@ impl ClientDatabase {
         };
         let is_free = !session.sql.is_bound()
             && !session.sql.has_write_lock()
-            && !session.counters.has_session_state();
+            && !session.sql.has_private_state();
         (is_free && !self.is_placeholder).then_some(session)
     }
 

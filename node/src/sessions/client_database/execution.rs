@@ -1,4 +1,4 @@
-//! Runs a statement in the client's own session, inline or on a worker, and waits until its outcome may be returned.
+//! Runs a statement on its route, and waits until its outcome may be returned.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -9,111 +9,117 @@ use tokio::time::Instant;
 
 use super::{ClientDatabase, SessionState};
 use crate::sessions::client_session::{
-    ClientSession, Effect, Ended, Ending, ExecutionMode, Grants, RunResult, attachments,
+    ClientSession, Ended, Ending, Grants, RunResult, attachments,
 };
 use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
+use crate::sessions::group_commit::queue::{self, WriteRequest};
 use crate::sessions::params::Params;
+use crate::sessions::result_set::ExecSummary;
+use crate::sessions::route::{Load, Route};
 use crate::sessions::streaming::{self, Client, RowFormat, Stream};
 use crate::sessions::text::Text;
 use crate::sessions::waiting::Execution;
 use crate::sessions::{meter, snapshots};
 
 impl ClientDatabase {
-    /// Runs a statement for its effect.
-    pub(super) async fn exec_once(
-        &mut self,
-        text: Text,
-        params: Arc<Params>,
-    ) -> Result<(Effect, usize), Failure> {
-        let mut work = Execution::new(self, &text, params)?;
-        loop {
-            let (grants, mode) = (std::mem::take(&mut work.grants), work.mode);
-            let ran = match mode {
-                ExecutionMode::Inline => self.run_inline(|session| {
-                    session.with_statement(&text, &work.params, grants, mode, ClientSession::effect)
-                })?,
-                ExecutionMode::Blocking => {
-                    let (text, params) = (text.clone(), Arc::clone(&work.params));
-                    Box::pin(self.run(move |session| {
-                        session.with_statement(&text, &params, grants, mode, ClientSession::effect)
-                    }))
-                    .await?
-                }
-            };
-            let ended = match ran {
-                Ok(ended) if let Some(slice) = ended.next_slice => {
-                    Box::pin(self.release(ended)).await?;
-                    work.resume(slice);
-                    continue;
-                }
-                Ok(ended) if self.attachments.is_empty() => ended,
-                Ok(ended) => Box::pin(self.wait_for_attachments(&text, ended)).await?,
-                Err(blocked) => {
-                    Box::pin(work.wait(blocked, &self.interrupts)).await?;
-                    continue;
-                }
-            };
-            let offset = ended.offset;
-            let effect = match ended.result {
-                // The acknowledgement shows no data and is provisional until the transaction ends, so it need not wait.
-                Ok(effect) if self.in_transaction() => effect,
-                _ => self.release(ended).await?,
-            };
-            return Ok((effect, offset));
-        }
+    /// Whether the first decision for a statement is this route.
+    pub(super) fn takes(&mut self, route: Route, text: &Text, load: Load) -> bool {
+        matches!(&self.state, SessionState::Open(_))
+            && self
+                .session()
+                .is_ok_and(|it| it.route(text, load, it.thresholds.disabled_routes) == route)
     }
 
-    /// Runs a statement for its rows.
-    pub(super) async fn query_once<F: RowFormat>(
+    /// Attempts a statement until a route completes it.
+    pub(super) async fn run_in_session<F: RowFormat>(
         &mut self,
-        text: Text,
-        params: Arc<Params>,
+        text: &Text,
+        params: &Arc<Params>,
         client: &mut impl Client<F>,
     ) -> Result<(), Failure> {
-        let mut work = Execution::new(self, &text, params)?;
-        loop {
-            let (grants, mode) = (std::mem::take(&mut work.grants), work.mode);
-            let ran = match mode {
-                ExecutionMode::Inline => self.run_inline(|session| {
-                    session.with_statement(&text, &work.params, grants, mode, |session, cached| {
-                        if cached.statement.needs_write_lock() {
-                            session.held_rows::<F>(cached)
-                        } else {
-                            session.inline_rows::<F>(cached)
-                        }
-                    })
+        let mut work = Execution::new(self)?;
+        if !F::GROUP_COMMIT {
+            work.excluded = work.excluded.with(Route::Group);
+        }
+        let parts = loop {
+            let route = self.session()?.route(text, params.load(), work.excluded);
+            let ran = match route {
+                Route::Group => {
+                    if let Some(done) = Box::pin(self.join_group(text, params)).await? {
+                        break vec![F::of_write(done)?];
+                    }
+                    work.leave(route, None);
+                    continue;
+                }
+                Route::Reader | Route::Inline => self.run_inline(|session| {
+                    let rows = ClientSession::inline_rows::<F>;
+                    session.with_statement(text, params, work.begin(route), route, rows)
                 })?,
-                ExecutionMode::Blocking => {
-                    let (text, params) = (text.clone(), Arc::clone(&work.params));
-                    Box::pin(self.stream(text, params, grants, client)).await?
+                Route::Shape | Route::Batch | Route::Worker => {
+                    let (text, params) = (text.clone(), Arc::clone(params));
+                    Box::pin(self.stream(text, params, work.begin(route), route, client)).await?
                 }
             };
             let ended = match ran {
                 Ok(ended) if let Some(slice) = ended.next_slice => {
                     Box::pin(self.release(ended)).await?;
-                    work.resume(slice);
+                    work.leave(Route::Inline, Some(slice));
                     continue;
                 }
                 Ok(ended) if self.attachments.is_empty() => ended,
-                Ok(ended) => Box::pin(self.wait_for_attachments(&text, ended)).await?,
+                Ok(ended) => Box::pin(self.wait_for_attachments(text, ended)).await?,
                 Err(blocked) => {
                     Box::pin(work.wait(blocked, &self.interrupts)).await?;
                     continue;
                 }
             };
-            let parts = match ended.result {
-                // As in `exec_once`, an acknowledgement inside a transaction need not wait.
+            break match ended.result {
+                // An acknowledgement shows no data and is provisional until the transaction ends, so it need not wait.
                 Ok(parts) if self.in_transaction() && !parts.iter().any(F::shows) => parts,
                 result => self.release(Ended { result, ..ended }).await?,
             };
-            for part in parts {
-                let (taken, wait) = meter::waiting(pin!(client.take(part))).await;
-                self.exclude_client_wait(wait);
-                taken?;
-            }
-            return Ok(());
+        };
+        for part in parts {
+            let (taken, wait) = meter::waiting(pin!(client.take(part))).await;
+            self.exclude_client_wait(wait);
+            taken?;
         }
+        Ok(())
+    }
+
+    /// Runs a write in a group commit. Returns `None` if that declines it.
+    async fn join_group(
+        &mut self,
+        text: &Text,
+        params: &Arc<Params>,
+    ) -> Result<Option<ExecSummary>, Failure> {
+        let timeout = self.effective_busy_timeout();
+        let SessionState::Open(session) = &mut self.state else {
+            return Ok(None);
+        };
+        let Some(cached) = session.statements.get(text) else {
+            return Ok(None);
+        };
+        let table = &self.handle.store.counters.statements;
+        let stats = cached.stats(table, &session.database.name);
+        session.meter.begin(table, &session.sql, stats);
+        session.only_read = false;
+        let request = WriteRequest {
+            sql: Arc::clone(&cached.sql),
+            params: Arc::clone(params),
+            counters: session.sql.counters(),
+            user: self.user.clone(),
+        };
+        let done = ExecSummary::of(&cached.statement, request.counters);
+        let Some(ran) = queue::run(&self.handle, &session.database, request, timeout).await? else {
+            return Ok(None);
+        };
+        session.took(Route::Group);
+        session.sql.set_counters(ran.counters);
+        session.meter.ran(None, ran.result?);
+        let effect = ran.counters.into();
+        Ok(Some(ExecSummary { effect, ..done }))
     }
 
     /// Runs a statement on a worker and streams its result, which may be of any size. Returns the parts that are still
@@ -123,6 +129,7 @@ impl ClientDatabase {
         text: Text,
         params: Arc<Params>,
         grants: Grants,
+        route: Route,
         client: &mut impl Client<F>,
     ) -> Result<RunResult<Vec<F::Part>>, Failure> {
         let workers = self.handle.workers;
@@ -132,28 +139,22 @@ impl ClientDatabase {
         let held = self.session()?.held();
         let links = self.session()?.links.all();
         let job = self.run(move |session| {
-            session.with_statement(
-                &text,
-                &params,
-                grants,
-                ExecutionMode::Blocking,
-                |session, cached| {
-                    if cached.statement.needs_write_lock() {
-                        return session.held_rows::<F>(cached);
-                    }
-                    let mut stream = Stream::<F, _> {
-                        parts,
-                        workers,
-                        working: Arc::clone(&session.working),
-                        observed: Some(observed),
-                        release: session.observed(session.needs_confirmation()),
-                        client_wait: Cell::default(),
-                    };
-                    let last = F::make(session, cached, &mut stream);
-                    session.meter.exclude(stream.client_wait.get());
-                    Ok(vec![last?])
-                },
-            )
+            session.with_statement(&text, &params, grants, route, |session, cached| {
+                if cached.statement.needs_write_lock() {
+                    return session.held_rows::<F>(cached);
+                }
+                let mut stream = Stream::<F, _> {
+                    parts,
+                    workers,
+                    working: Arc::clone(&session.working),
+                    observed: Some(observed),
+                    release: session.observed(session.needs_confirmation()),
+                    client_wait: Cell::default(),
+                };
+                let last = F::make(session, cached, &mut stream);
+                session.meter.exclude(stream.client_wait.get());
+                Ok(vec![last?])
+            })
         });
         let job = async { (job.await, Instant::now()) };
         let mut released = None;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolite_sql::Settings;
+use ferrolite_sql::ClientState;
 use ferrolite_users::Level;
 use ferrolite_users::schema::is_internal;
 use ferrolite_wire::ErrorCode;
@@ -14,7 +14,6 @@ use super::{ClientDatabase, Parked, SessionState};
 use crate::metrics::Client;
 use crate::replica::handle::Handle;
 use crate::scheduling::permits::Purpose;
-use crate::sessions::change_counters::SessionCounters;
 use crate::sessions::client_session::ClientSession;
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
@@ -76,8 +75,7 @@ impl ClientDatabase {
         let memory = &handle.store.memory;
         let parked = Parked {
             statements: Statements::new(&memory.prepared),
-            counters: SessionCounters::default(),
-            settings: Settings::default(),
+            state: ClientState::default(),
             deletion: None,
         };
         Self {

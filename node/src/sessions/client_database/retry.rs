@@ -8,7 +8,7 @@ use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
-use super::{ClientDatabase, Parked, SessionState};
+use super::{ClientDatabase, SessionState};
 use crate::databases::follower_reads::Attached;
 use crate::databases::live::{DeletionWatch, LiveDatabase};
 use crate::databases::read_index::Ticket;
@@ -119,7 +119,7 @@ impl ClientDatabase {
                 }
                 SessionState::Open(session) if session.attached.is_some() => true,
                 SessionState::Open(session) if session.database.sql.is_closed() => {
-                    session.counters.shares() && !attempt.in_transaction
+                    !session.sql.has_private_state() && !attempt.in_transaction
                 }
                 SessionState::Open(_) | SessionState::Away => return Ok(()),
                 SessionState::Parked(_) => true,
@@ -204,15 +204,8 @@ impl ClientDatabase {
             let interrupted = move || interrupts.pending();
             match ClientSession::on(&handle, database, attached, interrupted) {
                 Ok(mut session) => {
-                    let Parked {
-                        statements,
-                        counters,
-                        settings,
-                        ..
-                    } = *parked;
-                    session.sql.apply_settings(&settings);
-                    session.statements = statements;
-                    session.counters = counters;
+                    session.sql.resume(&parked.state);
+                    session.statements = parked.statements;
                     Ok(session)
                 }
                 Err(failure) => Err((failure, parked)),

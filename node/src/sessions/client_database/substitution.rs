@@ -6,12 +6,9 @@ use ferrolite_wire::Value;
 
 use super::{ClientDatabase, SessionState};
 use crate::sessions::client_session::{ClientSession, ExecutionMode};
-use crate::sessions::params;
+use crate::sessions::route::Route;
 use crate::sessions::statements::shapes::Candidate;
 use crate::sessions::text::{Original, Text};
-
-/// A statement with more bytes in its own parameters is not replaced, because they would be copied.
-const MAX_COPIED_BYTES: usize = 8 << 10;
 
 impl ClientDatabase {
     /// Makes `text` refer to the cache's entry for it. Returns false if it is SQL that is not cached.
@@ -28,9 +25,6 @@ impl ClientDatabase {
         let (Text::Sql { sql, at }, SessionState::Open(session)) = (&*text, &mut self.state) else {
             return None;
         };
-        if params::content_bytes(values) > MAX_COPIED_BYTES {
-            return None;
-        }
         let is_eager = session.thresholds.eager_shapes;
         let candidate = (session.statements).observe(sql.get(*at..)?, &session.sql, is_eager)?;
         if values.len() > candidate.parameters {
@@ -57,6 +51,7 @@ impl ClientDatabase {
         };
         *values = candidate.values(values)?;
         *text = Text::Sql { sql: shape, at: 0 };
+        self.session().ok()?.took(Route::Shape);
         Some(original)
     }
 }

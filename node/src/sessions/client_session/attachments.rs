@@ -9,7 +9,6 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use ferrolite_sql::error::code;
 use ferrolite_sql::{Error, Statement};
 use parking_lot::Mutex;
 
@@ -107,9 +106,7 @@ impl ClientSession {
 
     /// Ends the transaction around such a write, or leaves that to [`commit_deferred`](Self::commit_deferred).
     pub(super) fn commit_or_defer<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
-        // OR FAIL keeps the rows before the one that violates a constraint.
-        let is_undone = |error: &Error| error.code() & 0xff != code::CONSTRAINT;
-        if result.as_ref().is_err_and(is_undone) || !self.sql.in_transaction() {
+        if !params::is_kept(&self.sql, &result) || !self.sql.in_transaction() {
             return params::end(&self.sql, result);
         }
         self.is_commit_deferred = self.links.any(|link| {

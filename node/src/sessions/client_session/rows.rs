@@ -4,32 +4,26 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ferrolite_memory::Purpose;
-use ferrolite_sql::error::code;
-use ferrolite_sql::{Error, Exceeded, Step};
+use ferrolite_sql::{Error, Exceeded};
 
 use super::super::params::{self, control};
 use super::super::result_set::may_change_rows;
 use super::super::statements::CachedStatement;
 use super::super::streaming::RowFormat;
-use super::{ClientSession, Effect};
+use super::ClientSession;
 
 /// Maximum size of the rows of a RETURNING clause, which are buffered until the commit.
 const MAX_HELD_BYTES: usize = 64 << 20;
 
 impl ClientSession {
-    /// Runs a statement to completion and discards its rows.
-    pub(crate) fn effect(&mut self, cached: &mut CachedStatement) -> Result<Effect, Error> {
-        let before = self.sql.last_insert_rowid();
-        while self.sql.step(&mut cached.statement)? == Step::Row {}
-        let statement = &cached.statement;
-        Ok(self.counters.after(&self.sql, statement, before))
-    }
-
     /// Buffers a small result. Fails with [`Error::AllowanceExceeded`] if it is too large.
     pub(crate) fn inline_rows<F: RowFormat>(
         &mut self,
         cached: &mut CachedStatement,
     ) -> Result<Vec<F::Part>, Error> {
+        if cached.statement.needs_write_lock() {
+            return self.held_rows::<F>(cached);
+        }
         let mut parts = Vec::new();
         let mut bytes = 0;
         let limit_bytes = self.thresholds.inline_result_bytes;
@@ -59,15 +53,8 @@ impl ClientSession {
         if !self.sql.in_transaction() {
             control(&self.sql, "BEGIN IMMEDIATE")?;
             let held = self.hold::<F>(cached);
-            return match held.and_then(|parts| parts.iter().try_for_each(check).map(|()| parts)) {
-                // OR FAIL keeps the rows before the one that violates a constraint.
-                Err(error)
-                    if error.code() & 0xff == code::CONSTRAINT && self.sql.in_transaction() =>
-                {
-                    params::end(&self.sql, Ok(())).and(Err(error))
-                }
-                held => params::end(&self.sql, held),
-            };
+            let checked = held.iter().flatten().try_for_each(check);
+            return params::end(&self.sql, checked.and(held));
         }
         control(&self.sql, "SAVEPOINT ferrolite_rows")?;
         let held = self.hold::<F>(cached);

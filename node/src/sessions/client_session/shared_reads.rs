@@ -3,11 +3,12 @@
 use std::mem::swap;
 use std::sync::Arc;
 
-use ferrolite_sql::{BorrowedThread, Error, Session};
+use ferrolite_sql::{Error, Session};
 
-use super::{ClientSession, ExecutionMode};
+use super::ClientSession;
 use crate::sessions::readers::{Query, Reader, Readers};
-use crate::sessions::statements::{CachedStatement, Cost};
+use crate::sessions::route::Route;
+use crate::sessions::statements::CachedStatement;
 
 /// After this many successive queries in shared sessions, a client's own page cache is released.
 const RELEASE_CACHE_AFTER: u32 = 64;
@@ -21,15 +22,23 @@ pub(super) struct SharedReads {
 }
 
 impl ClientSession {
-    /// Calls `run` for an admitted statement. If the statement is eligible, the engine session and the compiled statement
+    /// Calls `run` for an admitted statement. On the route of readers, the engine session and the compiled statement
     /// are those of a reader during the call.
     pub(super) fn run_shared_or_own<T>(
         &mut self,
         cached: &mut CachedStatement,
-        mode: ExecutionMode,
+        route: Route,
         run: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let Some(mut reader) = self.borrow_reader(cached, mode) else {
+        let Some(mut reader) = (route == Route::Reader)
+            .then(|| self.borrow_reader())
+            .flatten()
+        else {
+            self.took(if route == Route::Reader {
+                Route::Inline
+            } else {
+                route
+            });
             self.shared_reads.streak = 0;
             cached.own_runs = cached.own_runs.saturating_add(1);
             return run(self, cached);
@@ -41,25 +50,7 @@ impl ClientSession {
         result
     }
 
-    fn borrow_reader(
-        &mut self,
-        cached: &mut CachedStatement,
-        mode: ExecutionMode,
-    ) -> Option<Box<Reader>> {
-        let is_eligible = mode == ExecutionMode::Inline
-            && !self.streak.is_sole()
-            && !BorrowedThread::is_current()
-            && cached.cost == Cost::Light
-            && cached.own_runs >= self.thresholds.runs_before_sharing
-            && self.attached.is_none()
-            && self.counters.shares()
-            && !self.has_own_functions
-            && !self.sql.is_bound()
-            && !self.sql.has_write_lock()
-            && cached.statement.is_shareable_query();
-        if !is_eligible {
-            return None;
-        }
+    fn borrow_reader(&mut self) -> Option<Box<Reader>> {
         if self.shared_reads.readers.is_none() {
             self.shared_reads.readers = Readers::of(&self.database);
         }
@@ -87,6 +78,7 @@ impl ClientSession {
             (self.shared_reads.streak, cached.own_runs) = (0, 0);
             return run(self, cached);
         };
+        sql.set_counters(self.sql.counters());
         self.exchange(cached, sql, query);
         let result = run(self, cached);
         self.exchange(cached, sql, query);
@@ -102,6 +94,7 @@ impl ClientSession {
             reader.clear();
             return Err(Error::AllowanceExceeded);
         }
+        self.took(Route::Reader);
         self.shared_reads.streak = self.shared_reads.streak.saturating_add(1);
         if self.shared_reads.streak == RELEASE_CACHE_AFTER {
             self.sql.release_cache();

@@ -8,8 +8,7 @@
 //! This is invisible to clients. Each write still succeeds or fails on its own, because an error undoes only its
 //! statement. The writes become visible together, which a writer that is answered afterwards cannot distinguish from
 //! serial execution. Statements that depend on their session are excluded
-//! ([`Statement::is_shareable`](ferrolite_sql::Statement::is_shareable)), and each session reports its
-//! [change counters](crate::sessions::change_counters) as if it had run its writes itself.
+//! ([`Statement::is_shareable`](ferrolite_sql::Statement::is_shareable)), and each write runs with the counters of its client.
 //!
 //! # Batching
 //!
@@ -38,22 +37,20 @@
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use ferrolite_sql::{Error, WriteLock};
-use ferrolite_wire::Value;
+use ferrolite_sql::{Counters, Error, WriteLock};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::session::{GroupCommitSession, Verdict};
+use super::session::{GroupCommitSession, Ran, Verdict};
 use crate::databases::live::LiveDatabase;
-use crate::metrics::statement_stats::Reads;
 use crate::replica::handle::Handle;
 use crate::sessions::client_session::{MAX_BEHIND_BYTES, reopen_if_schema_inconsistent};
 use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
+use crate::sessions::params::Params;
 use crate::sessions::waiting::{RETRY_PAUSE, wait_for_write_lock};
 
 /// With this many transactions in flight to the quorum, further writes accumulate.
@@ -71,50 +68,24 @@ pub(crate) struct Write {
 }
 
 /// A statement and its parameters.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct WriteRequest {
     pub(in crate::sessions) sql: Arc<str>,
-    pub(in crate::sessions) params: Vec<Value>,
+    pub(in crate::sessions) params: Arc<Params>,
+    pub(in crate::sessions) counters: Counters,
     /// The client's user name.
     pub(in crate::sessions) user: Option<Arc<str>>,
 }
 
-#[cfg(test)]
-impl Write {
-    /// A write whose outcome is discarded.
-    pub(in crate::sessions) fn unanswered(sql: &str) -> Self {
-        Self {
-            number: 0,
-            request: WriteRequest {
-                sql: sql.into(),
-                ..WriteRequest::default()
-            },
-            answer: oneshot::channel().0,
-        }
-    }
-}
+/// The verdict on a write once a quorum has all that it depends on. After an error, its effect may be unknown.
+type WriteOutcome = Result<Verdict, Failure>;
 
-/// The outcome of a queued write.
-#[derive(Debug)]
-pub(crate) enum WriteOutcome {
-    /// The write ran, and a quorum has everything that its outcome depends on.
-    Done(Result<Changed, Error>),
-    /// The write did not run or was undone. Its own session has to run it with these parameters.
-    Returned(Vec<Value>),
-    /// The write could not be run, or its outcome is unknown.
-    Failed(Failure),
-}
-
-impl WriteOutcome {
-    /// The outcome of a write that has run, given the result of its commit wait.
-    fn of(request: WriteRequest, verdict: Verdict, released: &Result<(), Failure>) -> Self {
-        match (verdict, released) {
-            (Verdict::Returned, _) => Self::Returned(request.params),
-            (Verdict::Done(result), Ok(())) => Self::Done(result),
-            // A failed write had no effect, whatever happens to the rest of its transaction.
-            (Verdict::Done(Err(_)), Err(failure)) => Self::Failed(failure.unchanged()),
-            (Verdict::Done(Ok(_)), Err(failure)) => Self::Failed(failure.clone()),
-        }
+fn outcome(verdict: Verdict, released: &Result<(), Failure>) -> WriteOutcome {
+    match (verdict, released) {
+        // A failed write had no effect, whatever happens to the rest of its transaction.
+        (Some(Ran { result: Err(_), .. }), Err(failure)) => Err(failure.unchanged()),
+        (Some(_), Err(failure)) => Err(failure.clone()),
+        (verdict, _) => Ok(verdict),
     }
 }
 
@@ -123,26 +94,13 @@ impl WriteOutcome {
 enum Answer {
     Final(WriteOutcome),
     /// The write has run alone, and its client's task has to do the commit wait.
-    Uncommitted(WriteRequest, Verdict, CommitWait),
-}
-
-/// The change counters of a successful write.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Changed {
-    pub(in crate::sessions) rows: i64,
-    /// The last inserted rowid, if the write inserted a row.
-    pub(in crate::sessions) rowid: Option<i64>,
-    /// The number of changed rows, including those changed by triggers.
-    pub(in crate::sessions) total: i64,
-    pub(in crate::sessions) reads: Reads,
+    Uncommitted(Verdict, CommitWait),
 }
 
 /// The group commit state of a database. See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct GroupCommit {
     queue: Mutex<Queue>,
-    /// Incremented when a statement may have changed the schema.
-    schemas: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -169,16 +127,6 @@ impl GroupCommit {
     pub(crate) fn of(database: &LiveDatabase) -> Result<Arc<Self>, Failure> {
         database.extension().ok_or_else(Failure::engine_failed)
     }
-
-    /// Records that a statement may have changed the schema.
-    pub(in crate::sessions) fn schema_changed(&self) {
-        self.schemas.fetch_add(1, Ordering::AcqRel);
-    }
-
-    /// A counter that changes whenever the schema may have changed.
-    pub(in crate::sessions) fn schema(&self) -> u64 {
-        self.schemas.load(Ordering::Acquire)
-    }
 }
 
 /// How many clients wait to write to the database.
@@ -198,17 +146,13 @@ pub(in crate::sessions) async fn run(
     request: WriteRequest,
     busy_timeout: Duration,
 ) -> WriteOutcome {
-    let shared = match GroupCommit::of(database) {
-        Ok(shared) => shared,
-        Err(failure) => return WriteOutcome::Failed(failure),
-    };
-    let mut place = join(handle, database, shared, request);
+    let mut place = join(handle, database, GroupCommit::of(database)?, request);
     let answered = tokio::select! {
         biased;
         answered = &mut place.answer => answered,
         () = handle.places.lock_timeout(busy_timeout) => {
             if place.leave() {
-                return WriteOutcome::Failed(Failure::from(Error::Busy));
+                return Err(Failure::from(Error::Busy));
             }
             // The write has already started.
             (&mut place.answer).await
@@ -216,12 +160,12 @@ pub(in crate::sessions) async fn run(
     };
     match answered {
         Ok(Answer::Final(outcome)) => outcome,
-        Ok(Answer::Uncommitted(request, verdict, release)) => {
+        Ok(Answer::Uncommitted(verdict, release)) => {
             let released = wait_for_commit(handle, database, release).await;
-            WriteOutcome::of(request, verdict, &released)
+            outcome(verdict, &released)
         }
         // The runner panicked inside the engine, or the node is shutting down.
-        Err(_) => WriteOutcome::Failed(Failure::group_commit_failed()),
+        Err(_) => Err(Failure::group_commit_failed()),
     }
 }
 
@@ -477,13 +421,13 @@ impl Runner {
         };
         let by_user = self.handle.logs_users(&self.database.name);
         let occupied = self.handle.occupy();
-        let (writes, verdicts) = session.run(self.shared.schema(), lock, |may_share| {
+        let (writes, verdicts) = session.run(lock, |may_share| {
             turn.take(&mut self.shared.queue.lock(), by_user, may_share)
         });
         drop(occupied);
         let user = user_of(&writes);
         for verdict in &verdicts {
-            if let Verdict::Done(Err(error)) = verdict {
+            if let Some(Err(error)) = verdict.as_ref().map(|it| &it.result) {
                 reopen_if_schema_inconsistent(&self.handle, &self.database, error, false);
             }
         }
@@ -526,7 +470,7 @@ impl Runner {
         if batch.len() == 1
             && let Some((write, verdict)) = batch.next()
         {
-            let answer = Answer::Uncommitted(write.request, verdict, release);
+            let answer = Answer::Uncommitted(verdict, release);
             let _ = write.answer.send(answer);
             return;
         }
@@ -535,7 +479,7 @@ impl Runner {
         tokio::spawn(async move {
             let released = wait_for_commit(&handle, &database, release).await;
             for (write, verdict) in batch {
-                let outcome = WriteOutcome::of(write.request, verdict, &released);
+                let outcome = outcome(verdict, &released);
                 let _ = write.answer.send(Answer::Final(outcome));
             }
         });
@@ -545,9 +489,7 @@ impl Runner {
     fn refuse(&self, failure: &Failure) {
         let waiting = std::mem::take(&mut self.shared.queue.lock().waiting);
         for write in waiting {
-            let _ = write
-                .answer
-                .send(Answer::Final(WriteOutcome::Failed(failure.clone())));
+            let _ = write.answer.send(Answer::Final(Err(failure.clone())));
         }
     }
 }

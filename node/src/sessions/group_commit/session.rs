@@ -3,14 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use ferrolite_sql::{Error, Session, Statement, Step, ValueRef, WriteLock};
+use ferrolite_sql::{Counters, Error, Exceeded, Session, Statement, Step, WriteLock};
 
-use super::queue::{Changed, Write};
+use super::queue::Write;
 use crate::databases::live::LiveDatabase;
+use crate::metrics::statement_stats::Reads;
 use crate::replica::handle::Handle;
 use crate::scheduling::prepared_memory::{Holder, PreparedMemory, ProgramCharge};
 use crate::sessions::failure::Failure;
 use crate::sessions::meter;
+use crate::sessions::params::Params;
 use crate::sessions::statements::program_bytes;
 use crate::sessions::values::value_ref;
 use crate::thresholds::Thresholds;
@@ -20,13 +22,14 @@ const HEAVY_BACKOFF: u32 = 64;
 /// The capacity of the statement cache.
 const MAX_CACHED_STATEMENTS: usize = 128;
 
-/// The result of running one write.
+/// `None` if the write is returned: it had no effect, and its own session has to run it.
+pub(crate) type Verdict = Option<Ran>;
+
+/// The result of a write, and its client's counters after it.
 #[derive(Debug)]
-pub(crate) enum Verdict {
-    /// The write ran.
-    Done(Result<Changed, Error>),
-    /// The write had no effect, and its own session has to run it.
-    Returned,
+pub(crate) struct Ran {
+    pub(in crate::sessions) result: Result<Reads, Error>,
+    pub(in crate::sessions) counters: Counters,
 }
 
 /// A cached statement of the shared session.
@@ -37,15 +40,6 @@ struct SharedStatement {
     charge: ProgramCharge,
     /// How many more times the statement is returned, because its last run was heavy.
     backoff: u32,
-}
-
-/// The properties of the schema that determine whether writes may be grouped.
-#[derive(Debug, Default)]
-struct Schema {
-    /// The schema version that was inspected.
-    version: Option<u64>,
-    /// A trigger or view reads the session's change counters, or may end the transaction.
-    is_personal: bool,
 }
 
 /// See the [module](self).
@@ -60,7 +54,6 @@ pub(crate) struct GroupCommitSession {
     /// In least recently used order.
     statements: VecDeque<SharedStatement>,
     programs: Holder,
-    schema: Schema,
     thresholds: Thresholds,
 }
 
@@ -81,46 +74,30 @@ impl GroupCommitSession {
             session,
             statements: VecDeque::new(),
             programs: Holder::new(memory),
-            schema: Schema::default(),
             thresholds,
         })
     }
 
-    /// Runs a batch of writes in order, on a schema of this [version](super::queue::GroupCommit::schema). `dequeue`
-    /// returns the batch, given a test of whether a write may be in a batch with others.
+    /// Runs a batch of writes in order. `dequeue` returns the batch, given a test of whether a write may be in a batch with others.
     ///
     /// The engine commits at most once, so that each snapshot is a state that the log has. [`settle`](Self::settle) submits
     /// that transaction.
     pub(in crate::sessions) fn run(
         &mut self,
-        schema: u64,
         lock: WriteLock,
         dequeue: impl FnOnce(&dyn Fn(&Write) -> bool) -> Vec<Write>,
     ) -> (Vec<Write>, Vec<Verdict>) {
         self.session.take_write_lock(lock);
-        if let Err(error) = self.read_schema(schema) {
-            let writes = dequeue(&|_| true);
-            let failed = writes.iter().map(|_| Verdict::Done(Err(error.clone())));
-            let verdicts = failed.collect();
-            return (writes, verdicts);
-        }
-        let is_known = |write: &Write| self.position_of(&write.request.sql).is_some();
-        let writes = dequeue(&|write| self.schema.is_personal || is_known(write));
-        let admissions: Vec<bool> = writes.iter().map(|write| self.admit(write)).collect();
-        let admitted = writes.iter().zip(&admissions);
-        let admitted: Vec<&Write> = admitted
-            .filter_map(|(write, is_admitted)| is_admitted.then_some(write))
-            .collect();
-        let mut ran = match admitted.as_slice() {
+        let writes = dequeue(&|write| self.position_of(&write.request.sql).is_some());
+        let verdicts = match writes.as_slice() {
             [] => Vec::new(),
-            [write] => vec![self.run_alone(write)],
-            several => self.run_together(several),
-        }
-        .into_iter();
-        let verdict = |is_admitted: bool| is_admitted.then(|| ran.next()).flatten();
-        let verdicts = admissions.into_iter().map(verdict);
-        let verdicts = verdicts.map(|verdict| verdict.unwrap_or(Verdict::Returned));
-        (writes, verdicts.collect())
+            [write] => vec![self.run_one(write)],
+            several => self.run_together(several).unwrap_or_else(|| {
+                self.session.undo();
+                several.iter().map(|_| None).collect()
+            }),
+        };
+        (writes, verdicts)
     }
 
     /// Whether the transaction is too large to be submitted on a network thread.
@@ -148,60 +125,18 @@ impl GroupCommitSession {
         (submitted, kept)
     }
 
-    /// Inspects the schema again if its `version` has changed.
-    fn read_schema(&mut self, version: u64) -> Result<(), Error> {
-        if self.schema.version == Some(version) {
-            return Ok(());
-        }
-        let mut schema = Schema {
-            version: Some(version),
-            ..Schema::default()
-        };
-        let select = "SELECT lower(sql) FROM sqlite_schema WHERE type IN ('trigger', 'view')";
-        let statement = self.session.prepare(select)?;
-        let mut statement =
-            statement.ok_or_else(|| Error::Refused("cannot read the schema".to_owned()))?;
-        self.session.set_allowance(None);
-        while self.session.step(&mut statement)? == Step::Row {
-            let Some(ValueRef::Text(sql)) = statement.row().next() else {
-                continue;
-            };
-            let words = ["last_insert_rowid", "changes", "raise"];
-            schema.is_personal |= words.iter().any(|word| sql.contains(word));
-        }
-        self.statements.clear();
-        self.schema = schema;
-        Ok(())
-    }
-
     fn position_of(&self, sql: &str) -> Option<usize> {
         self.statements.iter().rposition(|kept| *kept.sql == *sql)
     }
 
-    /// Decides whether this session runs a write. A refusal counts towards the backoff of its statement.
-    fn admit(&mut self, write: &Write) -> bool {
-        let known = self.position_of(&write.request.sql);
-        match known.and_then(|place| self.statements.get_mut(place)) {
-            Some(kept) if kept.backoff > 0 => {
-                kept.backoff -= 1;
-                false
-            }
-            _ => !self.schema.is_personal,
+    /// Takes the statement out of the cache, or prepares it for the current schema. The client may know only an older one.
+    fn take(&mut self, sql: &Arc<str>) -> Option<SharedStatement> {
+        let kept = (self.position_of(sql)).and_then(|place| self.statements.remove(place));
+        if let Some(kept) = kept.filter(|it| self.session.is_current(&it.statement)) {
+            return Some(kept);
         }
-    }
-
-    /// Takes the statement out of the cache, or prepares it.
-    fn take(&mut self, sql: &Arc<str>) -> Result<SharedStatement, Error> {
-        if let Some(kept) = self
-            .position_of(sql)
-            .and_then(|place| self.statements.remove(place))
-        {
-            return Ok(kept);
-        }
-        let statement = self.session.prepare(sql)?;
-        let mut statement =
-            statement.ok_or_else(|| Error::Refused("empty statement".to_owned()))?;
-        Ok(SharedStatement {
+        let mut statement = self.session.prepare(sql).ok()??;
+        Some(SharedStatement {
             charge: self.programs.charge(program_bytes(&mut statement, sql)),
             sql: Arc::clone(sql),
             statement,
@@ -219,112 +154,63 @@ impl GroupCommitSession {
         while self.programs.has_excess() && self.statements.pop_front().is_some() {}
     }
 
-    fn change(&mut self, kept: &mut SharedStatement, write: &Write) -> Result<Changed, Error> {
+    fn run_one(&mut self, write: &Write) -> Verdict {
+        let mut kept = self.take(&write.request.sql)?;
+        let is_admitted = kept.backoff == 0 && kept.statement.is_shareable();
+        kept.backoff = kept.backoff.saturating_sub(1);
+        let verdict = is_admitted.then(|| self.change(&mut kept, write));
+        self.put_back(kept);
+        verdict?
+    }
+
+    fn change(&self, kept: &mut SharedStatement, write: &Write) -> Verdict {
+        let Params::Small(values) = &*write.request.params else {
+            return None;
+        };
+        self.session.set_counters(write.request.counters);
         self.session
             .set_allowance(Some(self.thresholds.inline_instructions));
         let before = kept.statement.instructions();
-        let total = self.session.total_changes();
-        let mut result = kept
-            .statement
-            .bind(write.request.params.iter().map(value_ref));
-        while result.is_ok() {
-            match self.session.step(&mut kept.statement) {
-                Ok(Step::Row) => {}
-                Ok(Step::Done) => break,
-                Err(error) => result = Err(error),
-            }
-        }
+        let bound = kept.statement.bind(values.iter().map(value_ref));
+        let result = bound.and_then(|()| self.session.step(&mut kept.statement));
         let reads = meter::reads(&mut kept.statement);
-        if let Err(error) = kept.statement.reset()
-            && result.is_ok()
-        {
-            result = Err(error);
-        }
+        let result = result.and(kept.statement.reset());
         kept.statement.clear_bindings();
         let took = kept.statement.instructions().saturating_sub(before);
         let took = took.max(self.session.last_instructions());
+        // The write's own session can wait and retry.
+        let is_returned = matches!(
+            result,
+            Err(Error::AllowanceExceeded | Error::Busy | Error::Limit(Exceeded::NodeMemory { .. }))
+        );
         // Elapsed time is not used, because it also reflects preemption of the thread.
-        kept.backoff = if took > self.thresholds.light_instructions
-            || result == Err(Error::AllowanceExceeded)
-        {
-            HEAVY_BACKOFF
-        } else {
-            0
-        };
+        if is_returned || took > self.thresholds.light_instructions {
+            kept.backoff = HEAVY_BACKOFF;
+        }
         if self.session.had_large_values()
             && let Ok(Some(renewed)) = self.session.prepare(&kept.sql)
         {
             kept.statement = renewed;
         }
-        result?;
-        let rows = self.session.changes();
-        let inserted = kept.statement.inserts() && rows > 0;
-        Ok(Changed {
-            rows,
-            rowid: inserted.then(|| self.session.last_insert_rowid()),
-            total: self.session.total_changes() - total,
-            reads,
+        (!is_returned).then(|| Ran {
+            result: result.map(|()| reads),
+            counters: self.session.counters(),
         })
     }
 
-    /// Runs a write in a transaction by itself.
-    fn run_alone(&mut self, write: &Write) -> Verdict {
-        let mut kept = match self.take(&write.request.sql) {
-            Ok(kept) => kept,
-            Err(error) => return Verdict::Done(Err(error)),
+    /// Runs writes in one transaction. Returns `None` if that has to be undone.
+    fn run_together(&mut self, writes: &[Write]) -> Option<Vec<Verdict>> {
+        control(&self.session, &mut self.begin).ok()?;
+        let run = |write| {
+            let verdict = self.run_one(write);
+            let error = verdict.as_ref().and_then(|it| it.result.as_ref().err());
+            let is_intact = self.session.in_transaction() && !self.session.is_aborted();
+            (is_intact && error.is_none_or(Error::is_statement_error)).then_some(verdict)
         };
-        let changed = self.change(&mut kept, write);
-        let verdict = match changed {
-            // The allowance or the memory is exhausted, or there was a transient conflict. The write's own session waits and retries.
-            Err(
-                Error::AllowanceExceeded
-                | Error::Busy
-                | Error::Limit(ferrolite_sql::Exceeded::NodeMemory { .. }),
-            ) => {
-                kept.backoff = HEAVY_BACKOFF;
-                Verdict::Returned
-            }
-            other => Verdict::Done(other),
-        };
-        self.put_back(kept);
-        verdict
-    }
-
-    /// Runs writes in one transaction.
-    fn run_together(&mut self, writes: &[&Write]) -> Vec<Verdict> {
-        match self.try_together(writes) {
-            Ok(verdicts) => verdicts,
-            Err(error) => {
-                if self.session.in_transaction() {
-                    self.session.undo();
-                }
-                let verdict = || match &error {
-                    Error::Closed => Verdict::Done(Err(Error::Closed)),
-                    _ => Verdict::Returned,
-                };
-                writes.iter().map(|_| verdict()).collect()
-            }
-        }
-    }
-
-    fn try_together(&mut self, writes: &[&Write]) -> Result<Vec<Verdict>, Error> {
-        control(&self.session, &mut self.begin)?;
-        let mut verdicts = Vec::with_capacity(writes.len());
-        for write in writes {
-            let mut kept = self.take(&write.request.sql)?;
-            let changed = self.change(&mut kept, write);
-            self.put_back(kept);
-            match changed {
-                Err(Error::AllowanceExceeded) => verdicts.push(Verdict::Returned),
-                Err(error) if !self.session.in_transaction() || !error.is_statement_error() => {
-                    return Err(error);
-                }
-                changed => verdicts.push(Verdict::Done(changed)),
-            }
-        }
+        let verdicts = writes.iter().map(run).collect::<Option<_>>()?;
         self.session.set_allowance(None);
-        control(&self.session, &mut self.commit)?;
-        Ok(verdicts)
+        control(&self.session, &mut self.commit).ok()?;
+        Some(verdicts)
     }
 }
 

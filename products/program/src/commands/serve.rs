@@ -184,6 +184,10 @@ pub(crate) struct ServeArgs {
     /// Set all internal size thresholds very low, for tests
     #[arg(long, hide = true, env = "FERROLITE_TINY_THRESHOLDS")]
     tiny_thresholds: bool,
+    /// Switch routes of statements off, for benchmarks
+    #[arg(long, hide = true, env = "FERROLITE_DISABLED_ROUTES", value_delimiter = ',',
+        value_parser = ["shape", "batch", "group", "reader", "inline", "sole-client"])]
+    disabled_routes: Vec<String>,
     /// Log retention for lagging nodes, in MiB; a checkpoint is due after one eighth of this size
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=65_536))]
     log_mib: u64,
@@ -320,6 +324,7 @@ impl ServeArgs {
         options.slow_statement_time =
             (self.slow_statement_ms > 0).then(|| Duration::from_millis(self.slow_statement_ms));
         options.tiny_thresholds = self.tiny_thresholds;
+        options.disabled_routes.clone_from(&self.disabled_routes);
         options.log_bytes = self.log_mib << 20;
         options.reader_log_bytes = self.reader_log_mib << 20;
         options.checkpoint_bytes = options.log_bytes / 8;

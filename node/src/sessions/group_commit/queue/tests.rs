@@ -96,3 +96,19 @@ fn a_panic_drops_only_the_started_task() {
         Err(oneshot::error::TryRecvError::Closed)
     );
 }
+
+impl Write {
+    /// A write whose outcome is discarded.
+    pub(in crate::sessions) fn unanswered(sql: &str) -> Self {
+        Self {
+            number: 0,
+            request: WriteRequest {
+                sql: sql.into(),
+                params: Arc::new(Params::new(Vec::new())),
+                counters: Counters::default(),
+                user: None,
+            },
+            answer: oneshot::channel().0,
+        }
+    }
+}

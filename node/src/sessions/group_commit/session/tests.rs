@@ -1,11 +1,34 @@
 //! Tests of the group commit session.
 #![allow(clippy::unwrap_used)]
+
+mod serial;
+
 use super::*;
 use crate::sessions::commit_wait::tests::database;
 
 fn session(database: &LiveDatabase) -> GroupCommitSession {
     let memory = PreparedMemory::new(&ferrolite_memory::Account::default());
     GroupCommitSession::new(database, Thresholds::new(false), &memory).unwrap()
+}
+
+/// Runs a statement in autocommit mode, and returns its rows.
+fn run_alone(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
+    let mut statement = session.prepare(sql)?.unwrap();
+    session.take_write_lock(session.database().write_queue().try_take().unwrap());
+    let mut rows = Vec::new();
+    let mut run = || {
+        while session.step(&mut statement)? == Step::Row {
+            rows.push(format!("{:?}", statement.row().collect::<Vec<_>>()));
+        }
+        statement.reset()
+    };
+    let result = run();
+    session.settle(drop);
+    result.map(|()| rows)
+}
+
+fn define(database: &LiveDatabase, sql: &str) {
+    run_alone(&mut database.sql.connect().unwrap(), sql).unwrap();
 }
 
 /// Runs one batch, and checks that it is a valid one and commits at most once.
@@ -17,7 +40,7 @@ fn run_batch(
     let writes: Vec<Write> = writes.iter().map(|sql| Write::unanswered(sql)).collect();
     let lock = database.sql.write_queue().try_take().unwrap();
     let before = database.observable();
-    let (_, verdicts) = session.run(1, lock, |may_share| {
+    let (_, verdicts) = session.run(lock, |may_share| {
         assert!(writes.len() == 1 || writes.iter().all(may_share));
         writes
     });
@@ -34,15 +57,18 @@ fn only_known_statements_share_a_batch() {
     let mut session = session(&database);
     let light = "INSERT INTO t VALUES (1)";
     let heavy = "INSERT INTO t SELECT value FROM generate_series(1, 100000)";
-    for sql in ["CREATE TABLE t(a)", light, heavy] {
+    define(&database, "CREATE TABLE t(a)");
+    for sql in [light, heavy] {
         run_batch(&mut session, &database, &[sql]);
     }
     let verdicts = run_batch(&mut session, &database, &[light, heavy, light]);
-    let have_run = verdicts.iter().map(|it| matches!(it, Verdict::Done(Ok(_))));
+    let have_run = verdicts
+        .iter()
+        .map(|it| matches!(it, Some(Ran { result: Ok(_), .. })));
     assert_eq!(have_run.collect::<Vec<_>>(), [true, false, true]);
 
     let lock = database.sql.write_queue().try_take().unwrap();
-    let (_, verdicts) = session.run(1, lock, |may_share| {
+    let (_, verdicts) = session.run(lock, |may_share| {
         assert!(!may_share(&Write::unanswered("INSERT INTO t VALUES (2)")));
         Vec::new()
     });
@@ -58,18 +84,25 @@ fn each_is_told_of_its_own_write() {
     let mut run = |writes: &[&str]| {
         let verdicts = run_batch(&mut session, &database, writes).into_iter();
         let told = verdicts.map(|verdict| match verdict {
-            Verdict::Done(Ok(changed)) => (changed.rows, changed.rowid, changed.total),
+            Some(Ran {
+                result: Ok(_),
+                counters,
+            }) => (
+                counters.changes,
+                counters.last_insert_rowid,
+                counters.total_changes,
+            ),
             other => panic!("{other:?}"),
         });
         told.collect::<Vec<_>>()
     };
-    run(&["CREATE TABLE t(a)"]);
+    define(&database, "CREATE TABLE t(a)");
     let (insert, update) = ("INSERT INTO t VALUES (1), (2)", "UPDATE t SET a = 7");
     // A statement has to be known before it shares a transaction.
     run(&[insert]);
     run(&[update]);
     let told = run(&[insert, update, insert]);
-    assert_eq!(told, [(2, Some(4), 2), (4, None, 4), (2, Some(6), 2)]);
+    assert_eq!(told, [(2, 4, 2), (4, 0, 4), (2, 6, 2)]);
 }
 
 /// A write that was light before may trigger a large cascade in the middle of a group. It is returned, and the others
@@ -81,16 +114,17 @@ fn a_heavy_write_leaves_its_group() {
     let mut session = session(&database);
     let mut run = |writes: &[&str]| {
         let verdicts = run_batch(&mut session, &database, writes).into_iter();
-        let total = verdicts.map(|verdict| match verdict {
-            Verdict::Done(changed) => Some(changed.unwrap().total),
-            Verdict::Returned => None,
-        });
+        let total = verdicts
+            .map(|verdict| verdict.map(|it| it.result.map(|_| it.counters.total_changes).unwrap()));
         total.collect::<Vec<_>>()
     };
     let add_parent = "INSERT INTO parent DEFAULT VALUES";
     let delete = "DELETE FROM parent WHERE id = 1";
-    run(&["CREATE TABLE parent(id INTEGER PRIMARY KEY)"]);
-    run(&["CREATE TABLE child(parent REFERENCES parent ON DELETE CASCADE)"]);
+    define(&database, "CREATE TABLE parent(id INTEGER PRIMARY KEY)");
+    define(
+        &database,
+        "CREATE TABLE child(parent REFERENCES parent ON DELETE CASCADE)",
+    );
     run(&[delete]);
     run(&[add_parent]);
     for _ in 0..20 {
@@ -115,20 +149,74 @@ fn a_failed_commit_keeps_no_write() {
     let database = database(directory.path());
     let mut session = session(&database);
     let mut run = |writes: &[&str]| run_batch(&mut session, &database, writes);
-    let add_parent = "INSERT INTO parent DEFAULT VALUES";
+    let add_valid = "INSERT INTO child VALUES (NULL)";
     let add_orphan = "INSERT INTO child VALUES (-1)";
-    run(&["CREATE TABLE parent(id INTEGER PRIMARY KEY)"]);
-    run(&["CREATE TABLE child(parent REFERENCES parent DEFERRABLE INITIALLY DEFERRED)"]);
-    run(&[add_parent]);
-    assert!(matches!(run(&[add_orphan])[..], [Verdict::Done(Err(_))]));
-    let verdicts = run(&[add_parent, add_orphan]);
+    define(&database, "CREATE TABLE parent(id INTEGER PRIMARY KEY)");
+    define(
+        &database,
+        "CREATE TABLE child(parent REFERENCES parent DEFERRABLE INITIALLY DEFERRED)",
+    );
+    run(&[add_valid]);
     assert!(matches!(
-        verdicts[..],
-        [Verdict::Returned, Verdict::Returned]
+        run(&[add_orphan])[..],
+        [Some(Ran { result: Err(_), .. })]
     ));
-    let verdicts = run(&[add_parent]);
-    let [Verdict::Done(Ok(changed))] = verdicts[..] else {
+    let verdicts = run(&[add_valid, add_orphan]);
+    assert!(matches!(verdicts[..], [None, None]));
+    let verdicts = run(&[add_valid]);
+    let [
+        Some(Ran {
+            result: Ok(_),
+            counters,
+        }),
+    ] = verdicts[..]
+    else {
         panic!("{verdicts:?}");
     };
-    assert_eq!(changed.rowid, Some(2));
+    assert_eq!(counters.last_insert_rowid, 2);
+}
+
+#[test]
+fn the_current_program_decides_whether_a_write_is_shared() {
+    let trigger = |body: &str| format!("CREATE TRIGGER g AFTER INSERT ON t BEGIN {body}; END");
+    for (change, is_shared) in [
+        (trigger("INSERT INTO words VALUES (NEW.a)"), true),
+        (
+            trigger("SELECT RAISE(ABORT, 'changes') WHERE NEW.a < 0"),
+            true,
+        ),
+        (
+            trigger("INSERT INTO log(a) SELECT value FROM json_each('[1]')"),
+            true,
+        ),
+        ("CREATE TABLE child(a REFERENCES t)".to_owned(), true),
+        (
+            "CREATE TABLE child(a REFERENCES t DEFERRABLE INITIALLY DEFERRED)".to_owned(),
+            false,
+        ),
+        (trigger("INSERT INTO log(b) VALUES (1)"), false),
+        (trigger("SELECT RAISE(FAIL, 'no') WHERE NEW.a < 0"), false),
+        (trigger("INSERT OR ROLLBACK INTO log(a) VALUES (1)"), false),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let database = database(directory.path());
+        define(
+            &database,
+            "CREATE TABLE t(a INTEGER PRIMARY KEY AUTOINCREMENT, b REAL DEFAULT (unixepoch()))",
+        );
+        define(
+            &database,
+            "CREATE TABLE log(a UNIQUE DEFAULT (last_insert_rowid()), b)",
+        );
+        define(&database, "CREATE VIRTUAL TABLE words USING fts5(a)");
+        let mut session = session(&database);
+        let mut runs = || {
+            run_batch(&mut session, &database, &["INSERT INTO t DEFAULT VALUES"])
+                .remove(0)
+                .is_some()
+        };
+        assert!(runs());
+        define(&database, &change);
+        assert_eq!(runs(), is_shared, "{change}");
+    }
 }

@@ -1,0 +1,213 @@
+//! Replays the recorded SQL cases on each route, and compares all that a client sees with the plainest route.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ferrolite_users::Level;
+use ferrolite_wire::Value;
+
+use super::*;
+use crate::Node;
+use crate::sessions::client_database::{ClientDatabase, OpenOptions};
+use crate::sessions::failure::Failure;
+use crate::sessions::internal_queries::query;
+use crate::sessions::result_set::{Part, ResultSet};
+use crate::sessions::streaming::Client;
+use crate::sessions::text::Text;
+
+/// A statement, and whether its rows are the same in every database.
+type Recorded = (String, bool);
+
+fn cases() -> Vec<(String, Vec<Recorded>)> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/sql/recorded");
+    let mut cases = Vec::new();
+    for file in std::fs::read_dir(directory).unwrap() {
+        for line in std::fs::read_to_string(file.unwrap().path())
+            .unwrap()
+            .lines()
+        {
+            let line: serde_json::Value = serde_json::from_str(line).unwrap();
+            if let Some(name) = line["case"].as_str() {
+                cases.push((name.to_owned(), Vec::new()));
+            } else if let Some(sql) = line["sql"].as_str() {
+                cases
+                    .last_mut()
+                    .unwrap()
+                    .1
+                    .push((sql.to_owned(), line["any_rows"].is_null()));
+            }
+        }
+    }
+    // After the largest rowid, each database chooses others at random.
+    cases.retain(|(name, _)| name != "10-dml.sql: large rowids");
+    cases.sort();
+    cases
+}
+
+#[derive(Debug, Default, PartialEq)]
+struct Seen {
+    values: Vec<Value>,
+    metadata: Vec<String>,
+}
+
+impl Client<ResultSet> for Seen {
+    async fn take(&mut self, part: Part) -> Result<(), Failure> {
+        self.values.extend(part.values);
+        self.metadata.extend(part.head.map(|it| format!("{it:?}")));
+        self.metadata.extend(part.done.map(|it| format!("{it:?}")));
+        Ok(())
+    }
+}
+
+/// A client with a database of its own, whose statements take one route if they can, and otherwise a worker.
+struct Forced {
+    client: ClientDatabase,
+    route: Route,
+    count: usize,
+}
+
+impl Forced {
+    async fn open(node: &Node, route: Route, case: usize) -> Self {
+        let options = OpenOptions {
+            name: &format!("{route:?}{case}"),
+            level: Level::Write,
+            staleness: None,
+            busy_timeout: Duration::from_secs(60),
+            interrupts: Arc::default(),
+        };
+        let mut client = ClientDatabase::lazy(&node.handle, options);
+        query(&mut client, "SELECT 1", Vec::new()).await.unwrap();
+        let thresholds = &mut client.session().unwrap().thresholds;
+        let others = OPTIONAL.into_iter().filter(|it| *it != route);
+        thresholds.disabled_routes = others.fold(Routes::NONE, Routes::with);
+        thresholds.runs_before_sharing = 0;
+        thresholds.eager_shapes = true;
+        thresholds.sole_client_statements = u32::MAX;
+        let mut forced = Self {
+            client,
+            route,
+            count: 0,
+        };
+        // A reader connects in the background.
+        let connected = async {
+            while route == Route::Reader && std::mem::take(&mut forced.count) == 0 {
+                forced.run("SELECT 1", 1).await;
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), connected)
+            .await
+            .unwrap();
+        forced
+    }
+
+    async fn run(&mut self, sql: &str, runs: u64) -> Seen {
+        let text = Text::Sql {
+            sql: sql.into(),
+            at: 0,
+        };
+        let client = &mut self.client;
+        let is_ordinary = client.begins_with(
+            &text,
+            &[
+                "select", "with", "values", "insert", "replace", "update", "delete",
+            ],
+        );
+        // These routes take only statements that have run before.
+        if is_ordinary
+            && matches!(self.route, Route::Group | Route::Reader | Route::Inline)
+            && client.describe(&text).await.is_ok()
+            && let Some(cached) = client.statements().unwrap().get_mut(&text)
+        {
+            cached.cost = Cost::Light;
+        }
+        client.session().unwrap().taken_routes = Routes::NONE;
+        let mut seen = Seen::default();
+        let outcome = if runs > 1
+            && !client.in_transaction()
+            && client.begins_with(&text, &["insert", "replace", "update", "delete"])
+        {
+            // The rollback leaves the case as it was recorded.
+            client.exec_text("BEGIN", Vec::new()).await.unwrap();
+            let many = client
+                .exec_many(text.clone(), runs, Vec::new(), &mut false)
+                .await;
+            let counters = client.session().unwrap().sql.counters();
+            let ended = client.exec_text("ROLLBACK", Vec::new()).await;
+            format!("{many:?} {counters:?} {ended:?}")
+        } else {
+            String::new()
+        };
+        let result = client.query(text, Vec::new(), &mut seen).await;
+        let session = client.session().unwrap();
+        self.count += usize::from(session.taken_routes.has(self.route));
+        seen.metadata.push(format!(
+            "{outcome} {result:?} {:?} {}",
+            session.sql.counters(),
+            session.sql.in_transaction()
+        ));
+        seen
+    }
+}
+
+/// Each route is given with the least number of statements that must take it.
+async fn replay(routes: &[(Route, usize)], runs: u64) {
+    let (mut counts, mut differences) = (vec![0; routes.len()], Vec::new());
+    // A node for all cases would have thousands of databases.
+    for cases in cases().chunks(16) {
+        let directory = tempfile::tempdir().unwrap();
+        let node = Node::builder(1, "127.0.0.1:0", directory.path())
+            .bootstrap()
+            .start()
+            .await
+            .unwrap();
+        for (nth, (name, statements)) in cases.iter().enumerate() {
+            let mut plain = Forced::open(&node, Route::Worker, nth).await;
+            let mut expected = Vec::new();
+            for (sql, _) in statements {
+                expected.push(plain.run(sql, runs).await);
+            }
+            for ((route, _), count) in routes.iter().zip(&mut counts) {
+                let mut forced = Forced::open(&node, *route, nth).await;
+                for ((sql, is_fixed), expected) in statements.iter().zip(&expected) {
+                    let seen = forced.run(sql, runs).await;
+                    if seen.metadata != expected.metadata
+                        || *is_fixed && seen.values != expected.values
+                    {
+                        differences.push(format!(
+                            "{route:?}, {name}: {sql}\n  {seen:?}\n  {expected:?}"
+                        ));
+                        break;
+                    }
+                }
+                *count += forced.count;
+            }
+        }
+    }
+    println!("statements on each route: {counts:?}");
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+    for ((route, least), count) in routes.iter().zip(counts) {
+        assert!(count >= *least, "only {count} statements took {route:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn single_statements_give_the_same_answers_on_each_route() {
+    replay(
+        &[
+            (Route::Shape, 2000),
+            (Route::Group, 1000),
+            (Route::Reader, 1500),
+            (Route::Inline, 5000),
+        ],
+        1,
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_gives_the_answers_of_its_runs() {
+    replay(&[(Route::Batch, 1500)], 3).await;
+}
