@@ -3,12 +3,13 @@
 //! They trade speed against memory and fairness, and must never change a result. Tests check that by running the same
 //! SQL with [`Thresholds::TINY`], under which a few rows take the paths that otherwise need thousands.
 
+pub(crate) mod routes;
+
 use std::time::Duration;
 
 use ferrolite_wal::frames::PART_BYTES;
 
-use crate::Options;
-use crate::sessions::route::{self, Routes};
+use self::routes::{OPTIONAL, Routes};
 
 /// See the [module](self).
 #[derive(Debug, Clone, Copy)]
@@ -105,22 +106,15 @@ impl Thresholds {
         hash_bytes: Some(1),
     };
 
-    pub(crate) fn of(options: &Options) -> Self {
-        let is_off = |name: &str| {
-            options
-                .disabled_routes
-                .iter()
-                .any(|it| it.eq_ignore_ascii_case(name))
-        };
-        let disabled = route::OPTIONAL
-            .into_iter()
-            .filter(|it| is_off(&format!("{it:?}")));
-        let mut thresholds = Self::new(options.tiny_thresholds);
-        thresholds.disabled_routes = disabled.fold(Routes::NONE, Routes::with);
+    /// Switches off the routes with these names.
+    pub(crate) fn without(mut self, names: &[String]) -> Self {
+        let is_off = |name: &str| names.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let disabled = OPTIONAL.into_iter().filter(|it| is_off(&format!("{it:?}")));
+        self.disabled_routes = disabled.fold(Routes::NONE, Routes::with);
         if is_off("sole-client") {
-            thresholds.sole_client_statements = u32::MAX;
+            self.sole_client_statements = u32::MAX;
         }
-        thresholds
+        self
     }
 
     pub(crate) const fn new(tiny: bool) -> Self {

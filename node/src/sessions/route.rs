@@ -3,39 +3,7 @@
 //! A route may decline a statement that has had no effect yet. It is then excluded, and the decision is repeated.
 
 use super::statements::Cost;
-
-/// In order of preference.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Route {
-    /// Its [shape](super::statements::shapes) takes its place, and gets a route of its own.
-    Shape,
-    /// All its lists of parameters run in one visit to a worker.
-    Batch,
-    /// In a [group commit](super::group_commit).
-    Group,
-    /// In a [shared read session](super::readers), on the current thread.
-    Reader,
-    /// In the client's session, on the current thread.
-    Inline,
-    /// In the client's session, on a thread that may block. It declines nothing.
-    Worker,
-}
-
-/// A set of routes.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Routes(u8);
-
-impl Routes {
-    pub(crate) const NONE: Self = Self(0);
-
-    pub(crate) fn with(self, route: Route) -> Self {
-        Self(self.0 | 1 << route as u8)
-    }
-
-    pub(crate) fn has(self, route: Route) -> bool {
-        self.0 & 1 << route as u8 != 0
-    }
-}
+pub(crate) use crate::thresholds::routes::{OPTIONAL, Route, Routes};
 
 /// The parameters of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,15 +86,6 @@ pub(super) fn decide(facts: &Facts, excluded: Routes) -> Route {
         .find(|it| !excluded.has(*it) && suits(*it))
         .unwrap_or(Route::Worker)
 }
-
-/// The routes that exist only for speed.
-pub(crate) const OPTIONAL: [Route; 5] = [
-    Route::Shape,
-    Route::Batch,
-    Route::Group,
-    Route::Reader,
-    Route::Inline,
-];
 
 #[cfg(test)]
 mod tests;

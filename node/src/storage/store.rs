@@ -246,7 +246,7 @@ impl Store {
             counters: Counters::new(options.slow_statement_time),
             max_transaction_bytes: options.max_transaction_bytes,
             functions: OnceLock::new(),
-            thresholds: Thresholds::of(options),
+            thresholds: Thresholds::new(options.tiny_thresholds).without(&options.disabled_routes),
             caches: Arc::new(Caches::new(memory.cache_bytes)),
             memory,
             reader_log_bytes: options.reader_log_bytes,

@@ -9,7 +9,9 @@ use std::panic::Location;
 use std::sync::{Arc, OnceLock, Weak};
 
 use limbo_core::vdbe::BranchOffset;
+use limbo_core::vdbe::ProgramState;
 use limbo_core::vdbe::builder::CursorType;
+use limbo_core::vdbe::execute::op_vupdate;
 use limbo_core::vdbe::insn::{Insn, Subprogram};
 use limbo_core::{Connection, LimboError, PreparedProgram, Statement};
 
@@ -130,6 +132,20 @@ pub fn run(connection: &Arc<Connection>, instructions: impl IntoIterator<Item = 
         true => Ok(()),
         false => Err(LimboError::SchemaUpdated),
     }
+}
+
+/// Runs one `VUpdate` of a program outside any statement. All its registers but one are NULL.
+pub fn run_update(
+    program: &Arc<PreparedProgram>,
+    connection: &Arc<Connection>,
+    update: &Insn,
+    (register, value): (usize, limbo_core::Value),
+) -> Result {
+    let mut state = ProgramState::new(registers(program), 0);
+    state.set_register(register, limbo_core::Register::Value(value));
+    let program = Arc::clone(program).bind(Arc::clone(connection));
+    let ran = op_vupdate(&program, &mut state, update, &connection.get_pager());
+    ran.map(drop).map_err(|error| *error)
 }
 
 /// Applies `edit` to a program and to each program that it calls.

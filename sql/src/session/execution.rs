@@ -42,6 +42,9 @@ impl Session {
         let _text =
             invalid_text::Scope::enter(statement.computes_stored_values() && !self.is_migrating);
         let is_first = statement.inner.row().is_none();
+        if is_first && !self.defers_savepoint(statement) {
+            self.open_pending_savepoints()?;
+        }
         if !self.connection.get_auto_commit() {
             // Only the write lock preserves the snapshot from which the earlier rows were read.
             self.transaction.allow_restart(match is_first {
@@ -77,9 +80,6 @@ impl Session {
         if is_first {
             if statement.has_session_state() {
                 self.has_private_state.store(true, Ordering::Relaxed);
-            }
-            if !self.defers_savepoint(statement) {
-                self.open_pending_savepoints()?;
             }
             self.match_schema_to_snapshot(statement.kind, || self.budget.has_allowance())?;
             budget::unstoppable(|| self.before(statement))?;

@@ -7,15 +7,13 @@
 use std::sync::{Arc, OnceLock};
 
 use ferrolite_sql_bytecode::instructions::add_cursor;
-use ferrolite_sql_bytecode::programs::allocate;
+use ferrolite_sql_bytecode::programs::{allocate, run_update};
 use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram};
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::virtual_tables::reading;
 use limbo_core::native_ext::{self, TableUpdate, VTabKind, VirtualTableModule};
 use limbo_core::types::IOResultOr;
-use limbo_core::vdbe::execute::op_vupdate;
-use limbo_core::vdbe::{ProgramState, Register};
 use limbo_core::{
     ConnectOpts, Connection, Database, IOResult, LimboError, MemoryIO, OpenFlags, OpenOptions,
     SqliteDialect, Value, VirtualTable,
@@ -46,12 +44,12 @@ impl Setter {
     }
 
     pub fn set(&self, connection: &Arc<Connection>, rowid: i64) -> Result<()> {
-        let program = Arc::clone(&self.program).bind(Arc::clone(connection));
-        let mut state = ProgramState::new(self.register + 2, 0);
-        state.set_register(self.register, Register::Value(Value::from_i64(rowid)));
-        op_vupdate(&program, &mut state, &self.update, &connection.get_pager())
-            .map(drop)
-            .map_err(|error| *error)
+        run_update(
+            &self.program,
+            connection,
+            &self.update,
+            (self.register, Value::from_i64(rowid)),
+        )
     }
 }
 

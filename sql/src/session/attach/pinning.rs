@@ -199,6 +199,7 @@ mod tests {
                 .unwrap();
             run(&mut reader, begin).unwrap();
             let query = reader.prepare(QUERY).unwrap().unwrap();
+            reader.open_pending_savepoints().unwrap();
             reader.transaction.allow_restart(reader.is_restartable());
             reader.refresh_attached(Kind::Query).unwrap();
             run(&mut owner, "CREATE TABLE u(a)").unwrap();

@@ -65,11 +65,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "a write that is alone in its shared transaction is run twice",
         edits: &[text(
             "node/src/sessions/group_commit/session.rs",
-            "let changed = self.change(&mut kept, write);
-        let verdict = match changed {",
-            "if ON { drop(self.change(&mut kept, write)); }
-        let changed = self.change(&mut kept, write);
-        let verdict = match changed {",
+            "[write] => vec![self.run_one(write)],",
+            "[write] => { if ON { drop(self.run_one(write)); } vec![self.run_one(write)] }",
         )],
     },
     Mutant {

@@ -104,11 +104,11 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "changes-of-all",
-        defect: "a shared write is answered with the changes of all that share its session",
+        defect: "a shared write is answered with the changes of all earlier writes too",
         edits: &[expression(
             "node/src/sessions/group_commit/session.rs",
-            "self.session.changes()",
-            "self.session.total_changes()",
+            "self.session.counters()",
+            "Counters { changes: self.session.total_changes(), ..self.session.counters() }",
         )],
     },
     Mutant {
@@ -116,8 +116,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "a shared write that inserts nothing is answered with the last rowid of others",
         edits: &[expression(
             "node/src/sessions/group_commit/session.rs",
-            "inserted.then(|| self.session.last_insert_rowid())",
-            "Some(self.session.last_insert_rowid())",
+            "write.request.counters",
+            "Counters { last_insert_rowid: self.session.last_insert_rowid(), ..write.request.counters }",
         )],
     },
 ];

@@ -1,0 +1,43 @@
+//! The ways in which a session can run a statement.
+
+/// In order of preference.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// Its shape takes its place, and gets a route of its own.
+    Shape,
+    /// All its lists of parameters run in one visit to a worker.
+    Batch,
+    /// In a group commit.
+    Group,
+    /// In a shared read session, on the current thread.
+    Reader,
+    /// In the client's session, on the current thread.
+    Inline,
+    /// In the client's session, on a thread that may block. It declines nothing.
+    Worker,
+}
+
+/// A set of routes.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Routes(u8);
+
+impl Routes {
+    pub(crate) const NONE: Self = Self(0);
+
+    pub(crate) fn with(self, route: Route) -> Self {
+        Self(self.0 | 1 << route as u8)
+    }
+
+    pub(crate) fn has(self, route: Route) -> bool {
+        self.0 & 1 << route as u8 != 0
+    }
+}
+
+/// The routes that exist only for speed.
+pub(crate) const OPTIONAL: [Route; 5] = [
+    Route::Shape,
+    Route::Batch,
+    Route::Group,
+    Route::Reader,
+    Route::Inline,
+];
