@@ -45,7 +45,7 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "verify_subqueries",
         kind: Workaround,
-        applies: |it| it.features.subroutines,
+        applies: |it| it.features.subroutines || it.features.hash_join,
         apply: |it| safe_plan::verify(&it.program),
     },
     Rule {

@@ -224,10 +224,16 @@ fn sorted_rows(session: &mut Session, sql: &str) -> Result<String, String> {
 
 #[test]
 fn a_result_does_not_depend_on_its_plan() {
-    let seeds = std::env::var("FERROLITE_JOIN_SEEDS").unwrap_or_else(|_| "0..6".to_owned());
-    let (first, end) = seeds.split_once("..").unwrap();
+    let seeds: Vec<u64> = match std::env::var("FERROLITE_JOIN_SEEDS") {
+        Ok(range) => {
+            let (first, end) = range.split_once("..").unwrap();
+            (first.parse().unwrap()..end.parse().unwrap()).collect()
+        }
+        // The last ones have rare plans that were wrong or refused.
+        Err(_) => (0..6).chain([1136, 1148]).collect(),
+    };
     let (mut queries, mut with_rows, mut different, mut failed) = (0, 0, 0, 0);
-    for seed in first.parse().unwrap()..end.parse().unwrap() {
+    for seed in seeds {
         let mut generator = Generator(Rng::with_seed(seed));
         let tables = generator.tables();
         let setups = [

@@ -6,15 +6,17 @@
 //!
 //! The engine may run a correlated subquery after the search that needs it, if that is part of the input of a hash join. It also
 //! hashes a key with a subquery once, and not for each outer row. Every program is therefore [verified](has_stale_read). Nested loops
-//! have neither fault, and use automatic indexes instead.
+//! have neither fault, and use automatic indexes instead. If their program is rejected too, no term with a correlated subquery remains a
+//! search key.
 //!
 //! The commands of a trigger are rewritten once for all statements, so they get the safe form if they have an outer reference.
 
 use std::cell::Cell;
 
-use ferrolite_sql_bytecode::PreparedProgram;
-use ferrolite_sql_bytecode::programs;
+use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::programs::{self, address, instructions};
 use ferrolite_sql_bytecode::regions::has_stale_read;
+use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
@@ -28,7 +30,8 @@ use super::terms::{Contents, conjuncts};
 enum Attempt {
     First,
     Rejected,
-    Safe,
+    NestedLoops,
+    WithoutKeys,
 }
 
 thread_local! {
@@ -44,25 +47,28 @@ impl Drop for Restore {
     }
 }
 
-/// Runs `compile`, and repeats it with the safe form if its program is [rejected](verify).
+/// Runs `compile`, and repeats it with safer forms while its program is [rejected](verify).
 pub fn with_fallback<T>(mut compile: impl FnMut() -> T) -> T {
     let _restore = Restore(ATTEMPT.replace(Attempt::First));
-    let compiled = compile();
-    if ATTEMPT.replace(Attempt::Safe) == Attempt::First {
-        return compiled;
+    for next in [Attempt::NestedLoops, Attempt::WithoutKeys] {
+        let compiled = compile();
+        if ATTEMPT.replace(next) != Attempt::Rejected {
+            return compiled;
+        }
     }
-    drop(compiled);
     compile()
 }
 
 /// Whether the statement that is being compiled needs the safe form.
 pub(crate) fn is_required() -> bool {
-    ATTEMPT.get() == Attempt::Safe
+    matches!(ATTEMPT.get(), Attempt::NestedLoops | Attempt::WithoutKeys)
 }
 
 /// Rejects a program, with those that it calls, unless each result of a subquery is current wherever it is read.
 pub fn verify(program: &PreparedProgram) -> Result {
-    if !programs::any(program, &has_stale_read) {
+    if !programs::any(program, &|it| {
+        has_stale_read(it) || abandons_unmatched_rows(it)
+    }) {
         return Ok(());
     }
     ATTEMPT.set(Attempt::Rejected);
@@ -71,6 +77,34 @@ pub fn verify(program: &PreparedProgram) -> Result {
          into FROM, and report this error"
             .to_owned(),
     ))
+}
+
+/// Whether the subroutine for an unmatched row of a hash join may not return. An EXISTS that has become a join leaves it for an outer loop.
+fn abandons_unmatched_rows(program: &PreparedProgram) -> bool {
+    let mut pairs = instructions(program).zip(instructions(program).skip(1));
+    pairs.any(|pair| {
+        let (
+            &Insn::Gosub {
+                target_pc,
+                return_reg: own,
+            },
+            Insn::HashNextUnmatched { .. },
+        ) = pair
+        else {
+            return false;
+        };
+        let mut furthest = None;
+        for (here, instruction) in numbered(program).skip(address(target_pc).unwrap_or(0)) {
+            match *instruction {
+                Insn::Goto { target_pc } => furthest = furthest.max(address(target_pc)),
+                Insn::Return { return_reg, .. } if return_reg == own => {
+                    return furthest > Some(here);
+                }
+                _ => {}
+            }
+        }
+        false
+    })
 }
 
 /// Gives each join the safe form if that is required. Otherwise only those for which the engine may panic, before there is a program.
@@ -101,9 +135,9 @@ fn use_nested_loops(
     condition: &mut Option<Box<Expr>>,
     scope: &Scope<'_>,
 ) -> Result {
-    // The subquery of a search key would not run for the unmatched rows.
-    if let Some(from) = from.filter(|it| properties::has_right(it)) {
-        for (term, _) in conjuncts(Some(from), condition.as_deref_mut(), scope) {
+    // The subquery of a search key would not run for the unmatched rows of a RIGHT JOIN.
+    if ATTEMPT.get() == Attempt::WithoutKeys || from.as_deref().is_some_and(properties::has_right) {
+        for (term, _) in conjuncts(from, condition.as_deref_mut(), scope) {
             if Contents::of(term, scope)?.has_correlated_query {
                 *term = properties::not_indexed(std::mem::take(term));
             }
