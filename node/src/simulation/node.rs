@@ -466,7 +466,7 @@ impl SimNode {
     }
 
     /// Reports that a peer has opened a connection and sent its [handshake](Self::greet), for a cause other than
-    /// [`Redial::Greeted`].
+    /// `Redial::Greeted`.
     pub fn reconnected_by(&self, peer: NodeId) {
         self.handle
             .send(Event::Connection(peer, Connection::Greeted));

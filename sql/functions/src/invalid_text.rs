@@ -6,7 +6,7 @@
 //!
 //! The engine's strings are always UTF-8, so it replaces or drops those bytes. The statement fails at the conversion, whether
 //! the result would be stored, converted further or compared. A conversion is allowed only if its [use](uses) cannot tell the
-//! difference. Queries are not checked. The exception is `||`, whose result is [stored](stored) as a blob with SQLite's bytes.
+//! difference. Queries are not checked. The exception is `||`, whose result is [stored] as a blob with SQLite's bytes.
 
 mod stored;
 mod uses;
