@@ -13,7 +13,7 @@
 
 use std::cell::Cell;
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::instructions::{index_of, numbered};
 use ferrolite_sql_bytecode::programs::{self, address, instructions};
 use ferrolite_sql_bytecode::regions::has_stale_read;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
@@ -67,7 +67,7 @@ pub(crate) fn is_required() -> bool {
 /// Rejects a program, with those that it calls, unless each result of a subquery is current wherever it is read.
 pub fn verify(program: &PreparedProgram) -> Result {
     if !programs::any(program, &|it| {
-        has_stale_read(it) || abandons_unmatched_rows(it)
+        has_stale_read(it) || abandons_unmatched_rows(it) || reads_finished_index(it)
     }) {
         return Ok(());
     }
@@ -102,6 +102,30 @@ fn abandons_unmatched_rows(program: &PreparedProgram) -> bool {
                 }
                 _ => {}
             }
+        }
+        false
+    })
+}
+
+/// Whether a hash join takes an expression from an index whose loop has ended with the join's materialized input.
+fn reads_finished_index(program: &PreparedProgram) -> bool {
+    let (mut opened, mut finished) = (Vec::new(), Vec::new());
+    instructions(program).any(|instruction| {
+        match instruction {
+            Insn::OpenRead { cursor_id, .. } => {
+                finished.retain(|it| it != cursor_id);
+                opened.push(*cursor_id);
+            }
+            Insn::Insert { table_name, .. } if table_name.starts_with("hash_build_input") => {
+                finished.append(&mut opened)
+            }
+            Insn::Column { cursor_id, .. } | Insn::ColumnRange { cursor_id, .. }
+                if finished.contains(cursor_id) =>
+            {
+                return index_of(program, *cursor_id)
+                    .is_some_and(|index| index.columns.iter().any(|it| it.expr.is_some()));
+            }
+            _ => {}
         }
         false
     })
