@@ -20,7 +20,7 @@ pub(super) struct Fragmenter<T> {
     pub(super) connection: BufReader<T>,
     /// A larger frame is left whole, so that the library rejects it by its header.
     max_frame_bytes: u64,
-    /// Is told the size of each acceptable frame before its payload is read.
+    /// Receives the size of each acceptable frame before its payload is read.
     announce: fn(&T, u64),
     /// The incomplete header of the next frame.
     received: Vec<u8>,

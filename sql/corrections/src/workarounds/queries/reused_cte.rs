@@ -8,7 +8,7 @@
 //!
 //! The engine does not count the references in the definitions of an inner WITH, and does not materialize a correlated
 //! table. References from other definitions then share one plan with its cursors, so that an inner loop ends the outer one.
-//! It also computes a table anew for each part of a compound query, which shows if it calls `random()` or similar.
+//! It also computes a table again for each part of a compound query, which shows if it calls `random()` or similar.
 
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
