@@ -27,7 +27,7 @@ fn package(line: &str) -> &str {
     line.split('|').next().unwrap()
 }
 
-/// If this fails, add the features that a selection lacks to `tests/features/Cargo.toml`.
+/// If this fails, add the features that a selection lacks to `tests/build/features/Cargo.toml`.
 #[test]
 fn every_selection_gives_the_sql_layer_the_same_features() {
     let layer = tree(&[
