@@ -274,6 +274,15 @@ pub fn loops(program: &PreparedProgram) -> bool {
     })
 }
 
+/// Whether a query reads no table, and cannot fail.
+pub fn is_trivial(program: &PreparedProgram) -> bool {
+    !loops(program)
+        && !converts(program)
+        && !contains(program, |it| {
+            matches!(it, Insn::Transaction { .. }) || is_fallible_call(it)
+        })
+}
+
 fn contains(program: &PreparedProgram, wanted: impl Fn(&Insn) -> bool) -> bool {
     programs::instructions(program).any(wanted)
 }

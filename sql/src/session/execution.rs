@@ -42,7 +42,7 @@ impl Session {
         let _text =
             invalid_text::Scope::enter(statement.computes_stored_values() && !self.is_migrating);
         let is_first = statement.inner.row().is_none();
-        if is_first && !self.defers_savepoint(statement) {
+        if is_first && !self.defers_savepoints(statement) {
             self.open_pending_savepoints()?;
         }
         if !self.connection.get_auto_commit() {

@@ -1,12 +1,13 @@
 //! The session's part in keeping [savepoints](ferrolite_sql_runtime::engine::savepoints) cheap.
 //!
 //! The engine takes the snapshot at SAVEPOINT, so a following write could not wait for other writers. Before the transaction has a
-//! snapshot, savepoints therefore remain *pending*, and are opened by the next other statement.
+//! snapshot, savepoints therefore remain *pending*, and are opened by the first statement that could need them.
 
 use ferrolite_sql_bytecode::{Insn, programs};
 use ferrolite_sql_runtime::budget::{self, Exceeded};
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_runtime::transaction;
 use ferrolite_sql_text::literal;
 use ferrolite_sql_text::transaction::Control;
 
@@ -19,16 +20,27 @@ const INSTRUCTIONS_PER_PAGE: u64 = 8;
 const MAX_PENDING: usize = 64;
 
 impl Session {
-    /// Whether a statement is a SAVEPOINT that may remain pending.
-    pub(super) fn defers_savepoint(&self, statement: &Statement) -> bool {
-        statement.kind == Kind::Control
-            && !self.has_write_lock()
-            && !self.has_snapshot()
-            && self.pending_savepoints.lock().len() < MAX_PENDING
-            && matches!(
-                Control::of(statement.inner.get_sql()),
-                Some((Control::Savepoint(_), _))
-            )
+    /// Whether savepoints may remain pending during a statement.
+    pub(super) fn defers_savepoints(&self, statement: &Statement) -> bool {
+        let pending = self.pending_savepoints.lock();
+        match statement.kind {
+            Kind::Query => {
+                !pending.is_empty()
+                    && transaction::is_trivial(statement.inner.get_program().prepared())
+            }
+            Kind::Control => match Control::of(statement.inner.get_sql()) {
+                Some((Control::Savepoint(_), _)) => {
+                    !self.has_write_lock() && !self.has_snapshot() && pending.len() < MAX_PENDING
+                }
+                Some((control, _)) => {
+                    remaining(&pending, &control).is_some()
+                        && !self.connection.get_auto_commit()
+                        && !self.savepoints().commits(&control)
+                }
+                None => false,
+            },
+            _ => false,
+        }
     }
 
     pub(super) fn open_pending_savepoints(&self) -> Result<(), Error> {
@@ -66,13 +78,21 @@ impl Session {
             }
             return self.advance(statement);
         }
-        match Control::of(sql) {
+        let control = Control::of(sql);
+        if let Some((control, _)) = &control
+            && let mut pending = self.pending_savepoints.lock()
+            && let Some(count) = remaining(&pending, control)
+        {
+            pending.truncate(count);
+            return Ok(Step::Done);
+        }
+        match control {
             Some((Control::Savepoint(name), _)) => {
                 if let Some(resources) = self.budget.limits().resources {
                     let charged = self.savepoints.charge(resources.account());
                     charged.map_err(Exceeded::from)?;
                 }
-                if !self.defers_savepoint(statement) {
+                if !self.defers_savepoints(statement) {
                     return self.advance(statement);
                 }
                 if self.connection.get_auto_commit() {
@@ -112,5 +132,15 @@ impl Session {
         });
         let checked = self.savepoints.check();
         checked.map_err(|error| self.database.explain(error))
+    }
+}
+
+/// The number of pending savepoints after RELEASE or ROLLBACK TO, if that names one of them.
+fn remaining(pending: &[String], control: &Control) -> Option<usize> {
+    let position = |name| pending.iter().rposition(|it| it.eq_ignore_ascii_case(name));
+    match control {
+        Control::Release(name) => position(name),
+        Control::RollbackTo(name) => Some(position(name)? + 1),
+        _ => None,
     }
 }

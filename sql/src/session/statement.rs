@@ -278,7 +278,7 @@ impl Statement {
             && !writes_virtual
             && !transaction::calls(program)
             && !transaction::counts_children(program)
-            && sharing::may_share(program)
+            && self.has_shareable_program()
     }
 
     /// Returns whether the statement may depend on its session's history or affect later statements: it reads the last

@@ -390,15 +390,23 @@ fn a_savepoint_takes_no_snapshot() {
     run(&mut own, "CREATE TABLE t(a)").unwrap();
     for (begin, end) in [("SAVEPOINT a", "RELEASE A"), ("BEGIN", "COMMIT")] {
         run(&mut own, begin).unwrap();
-        run(&mut own, "SAVEPOINT b").unwrap();
-        assert!(own.in_transaction() && !own.has_snapshot());
-        run(&mut other, "INSERT INTO t VALUES (zeroblob(9000))").unwrap();
         for sql in [
-            "DELETE FROM t",
-            "ROLLBACK TO b",
-            "INSERT INTO t VALUES ('x')",
-            end,
+            "SAVEPOINT b",
+            "SELECT 1",
+            "SAVEPOINT a",
+            "SAVEPOINT c",
+            "PRAGMA foreign_keys",
+            "RELEASE a",
+            "SAVEPOINT c",
+            "ROLLBACK TO B",
         ] {
+            run(&mut own, sql).unwrap();
+            assert!(own.in_transaction() && !own.has_snapshot(), "{sql}");
+        }
+        run(&mut other, "INSERT INTO t VALUES (zeroblob(9000))").unwrap();
+        run(&mut own, "DELETE FROM t").unwrap();
+        assert!(run(&mut own, "RELEASE c").is_err());
+        for sql in ["ROLLBACK TO b", "INSERT INTO t VALUES ('x')", end] {
             run(&mut own, sql).unwrap();
         }
         assert!(!own.in_transaction());
