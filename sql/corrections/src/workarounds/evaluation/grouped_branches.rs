@@ -12,7 +12,7 @@ use ferrolite_sql_syntax::ast::equivalence::operands;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Literal, Operator};
+use turso_parser::ast::{Expr, Literal, Name, Operator};
 
 use super::guard_terms::only_if;
 use super::terms::Contents;
@@ -73,39 +73,59 @@ fn nest_parts(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Res
     if !may_have_subtype(value, scope) {
         return nest(value, filter, scope);
     }
+    let is_any = |name: &Name, names: [&str; 2]| {
+        names
+            .iter()
+            .any(|it| name.as_str().eq_ignore_ascii_case(it))
+    };
+    let (mut reached, mut compared) = (filter.cloned(), None);
     let parts: Vec<_> = match value {
         Expr::Case {
-            base: None,
+            base,
             when_then_pairs,
             else_expr,
         } => {
+            if let Some(base) = base {
+                compared = Some(Expr::clone(base));
+                nest_parts(base, filter, scope)?;
+            }
             let pairs = when_then_pairs
                 .iter_mut()
                 .flat_map(|(when, then)| [when, then]);
             pairs.chain(else_expr).collect()
         }
-        Expr::FunctionCall { name, args, .. }
-            if ["iif", "if"]
-                .iter()
-                .any(|it| name.as_str().eq_ignore_ascii_case(it)) =>
-        {
+        Expr::FunctionCall { name, args, .. } if is_any(name, ["iif", "if"]) => {
             args.iter_mut().collect()
+        }
+        Expr::FunctionCall { name, args, .. } if is_any(name, ["coalesce", "ifnull"]) => {
+            return args.iter_mut().take(MAX_PARTS).try_for_each(|it| {
+                let skipped = test(it, Operator::Is, Literal::Null, reached.as_ref());
+                nest_parts(it, reached.replace(skipped).as_ref(), scope)
+            });
         }
         Expr::FunctionCall { args, .. } | Expr::Parenthesized(args) => {
             return args
                 .iter_mut()
                 .try_for_each(|it| nest_parts(it, filter, scope));
         }
+        Expr::Binary(left, _, right) => {
+            return [left, right]
+                .into_iter()
+                .try_for_each(|it| nest_parts(it, filter, scope));
+        }
         _ => return Ok(()),
     };
-    let (mut parts, mut reached) = (parts.into_iter().take(MAX_PARTS), filter.cloned());
+    let mut parts = parts.into_iter().take(MAX_PARTS);
     while let Some(first) = parts.next() {
-        let [taken, skipped] = [Operator::Is, Operator::IsNot].map(|operator| {
-            let truth = Box::new(Expr::Literal(Literal::True));
-            let mut test = Expr::Binary(properties::bracketed(Expr::clone(first)), operator, truth);
-            reached.iter().for_each(|it| only_if(it.clone(), &mut test));
-            test
+        let condition = compared.iter().fold(Expr::clone(first), |value, base| {
+            Expr::Binary(
+                properties::bracketed(base.clone()),
+                Operator::Equals,
+                properties::bracketed(value),
+            )
         });
+        let [taken, skipped] = [Operator::Is, Operator::IsNot]
+            .map(|it| test(&condition, it, Literal::True, reached.as_ref()));
         nest_parts(first, reached.as_ref(), scope)?;
         parts
             .next()
@@ -113,6 +133,19 @@ fn nest_parts(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Res
         reached = Some(skipped);
     }
     Ok(())
+}
+
+/// Returns a comparison that is evaluated only where `reached` is true.
+fn test(value: &Expr, operator: Operator, literal: Literal, reached: Option<&Expr>) -> Expr {
+    let mut test = Expr::Binary(
+        properties::bracketed(value.clone()),
+        operator,
+        Box::new(Expr::Literal(literal)),
+    );
+    reached
+        .into_iter()
+        .for_each(|it| only_if(it.clone(), &mut test));
+    test
 }
 
 fn nest(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Result {

@@ -9,7 +9,7 @@
 //! have neither fault, and use automatic indexes instead. If their program is rejected too, no term with a correlated subquery remains a
 //! search key.
 //!
-//! The commands of a trigger are rewritten once for all statements, so they get the safe form if they have an outer reference.
+//! The commands of a trigger are rewritten once for all statements, so they get the safe form wherever a program could be rejected.
 
 use std::cell::Cell;
 
@@ -17,6 +17,7 @@ use ferrolite_sql_bytecode::instructions::{index_of, numbered};
 use ferrolite_sql_bytecode::programs::{self, address, instructions};
 use ferrolite_sql_bytecode::regions::has_stale_read;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
@@ -139,6 +140,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, is_trigger: bool) -> R
     }
     match references.0 || is_required() {
         true => super::each_filter(stmt, scope, use_nested_loops),
+        false if is_trigger => super::each_filter(stmt, scope, avoid_indexed_expressions),
         false => super::each_filter(stmt, scope, avoid_mixed_keys),
     }
 }
@@ -175,6 +177,24 @@ fn use_nested_loops(
         *condition = properties::both(condition.take(), Some(Box::new(read)));
     }
     Ok(())
+}
+
+/// See [`reads_finished_index`]. The input of a hash join is materialized only if it is a join itself.
+fn avoid_indexed_expressions(
+    from: Option<&mut FromClause>,
+    condition: &mut Option<Box<Expr>>,
+    scope: &Scope<'_>,
+) -> Result {
+    let tables = scope.sources.iter().filter_map(|it| it.table());
+    let indexes = tables.flat_map(|it| scope.schema.get_indices(MAIN, it.get_name()));
+    match scope.sources.len() > 2
+        && indexes
+            .flat_map(|it| &it.columns)
+            .any(|it| it.expr.is_some())
+    {
+        true => use_nested_loops(from, condition, scope),
+        false => Ok(()),
+    }
 }
 
 /// The engine attributes a key to one table even if its subqueries read others.
