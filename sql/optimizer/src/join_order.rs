@@ -244,11 +244,30 @@ impl<'s> JoinOrder<'s> {
                 _ => {}
             }
         }
+        for (nth, step) in plan.steps.iter().enumerate() {
+            for term in plan.later_terms(nth) {
+                for condition in conditions.iter_mut().filter(|it| **it == term.condition) {
+                    self.hide_column(condition, &step.source.name);
+                }
+            }
+        }
         let inner = plan.steps.iter().filter(|step| !step.source.is_left);
         self.done += usize::from(inner.count() > 1);
         *from = properties::joined(tables);
         *where_clause = chains::chain(conditions, Operator::And).map(Box::new);
         Ok(())
+    }
+
+    /// Keeps an equality out of the automatic index of `table`. It remains a search key for its other table.
+    fn hide_column(&self, condition: &mut Expr, table: &str) {
+        if let Expr::Binary(left, _, right) = condition
+            && self.push.tables.compare_equally(left, right)
+            && let Some(column) = [left, right]
+                .into_iter()
+                .find(|it| matches!(&***it, Expr::Qualified(own, _) if own.as_str() == table))
+        {
+            **column = properties::not_indexed(std::mem::take(column));
+        }
     }
 }
 

@@ -196,12 +196,32 @@ impl<'j> Plan<'j> {
     }
 
     /// Whether the engine knows better how to join a table for which there is no index. That is so unless statistics
-    /// give the sizes of the tables, or a search leaves few rows before that table.
+    /// give the sizes of the tables, a search leaves few rows before that table, or the engine could only scan it.
     pub(super) fn lacks_index(&self) -> bool {
         let mut inner = self.steps.iter().filter(|step| !step.source.is_left);
         let starts_with_search = self.steps.first().is_some_and(|step| !step.by.is_empty());
         !starts_with_search
+            && !self.steps.windows(2).enumerate().any(|(nth, pair)| {
+                // A hash join needs a term with the previous table.
+                matches!(pair, [previous, step] if !step.source.terms.iter().any(|it| it.is_join() && it.needs == previous.source.bit))
+                    && self.later_terms(nth + 1).next().is_some()
+            })
             && inner.any(|it| it.source.is_table() && it.built > 0.0 && !it.source.has_statistics())
+    }
+
+    /// Returns the equalities with later sources, if a step needs an automatic index. The engine would make them part of the key.
+    pub(super) fn later_terms(&self, nth: usize) -> impl Iterator<Item = &'j Term> {
+        let before = self
+            .steps
+            .iter()
+            .take(nth)
+            .fold(0, |all, it| all | it.source.bit);
+        let step = self
+            .steps
+            .get(nth)
+            .filter(|it| it.source.is_table() && it.built > 0.0);
+        let terms = step.into_iter().flat_map(|it| &it.source.terms);
+        terms.filter(move |it| it.is_join() && it.needs & !before != 0)
     }
 
     fn empty() -> Self {

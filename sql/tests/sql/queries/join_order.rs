@@ -242,3 +242,18 @@ fn a_hidden_table_keeps_its_own_indexes() {
         assert_eq!(run(&mut session, &sql).unwrap(), count);
     }
 }
+
+/// The engine orders the key of an automatic index by column, and cannot search it if the first one belongs to a later table.
+#[test]
+fn an_automatic_index_omits_the_joins_with_later_tables() {
+    let stock = "CREATE TABLE stock(town INT, stars INT, n INT)
+INSERT INTO stock SELECT value % 100, value, value FROM generate_series(1, 1000)";
+    check_after(
+        &[&format!("{SCHEMA}\n{stock}"), "ANALYZE"],
+        30 * FEW,
+        &[
+            "SELECT b.id, t.name, s.n FROM book b JOIN reader r ON r.id = b.owner JOIN stock s ON s.stars = b.stars \
+           JOIN town t ON t.id = s.town WHERE b.id % 5 = 0 AND r.id % 2 = 0",
+        ],
+    );
+}
