@@ -251,15 +251,15 @@ impl Chunks for Output {
 
 /// Runs `write` until it finishes or produces its first chunk, and returns the body. An error before that point fails
 /// the whole request.
-pub(crate) async fn produce<F>(
+pub(crate) fn produce<F>(
     account: &Account,
     write: impl FnOnce(Output) -> F,
-) -> Result<Body, Refusal>
+) -> impl Future<Output = Result<Body, Refusal>>
 where
     F: Future<Output = Result<Output, Refusal>> + Send + 'static,
 {
-    let (chunks, mut ready) = mpsc::channel(READY_CHUNKS);
-    let mut producer: Producer = Box::pin(write(Output {
+    let (chunks, ready) = mpsc::channel(READY_CHUNKS);
+    let producer: Producer = Box::pin(write(Output {
         unsent: Unsent {
             held: VecDeque::new(),
             held_bytes: 0,
@@ -269,6 +269,10 @@ where
         chunks,
         sent_bytes: 0,
     }));
+    start(producer, ready)
+}
+
+async fn start(mut producer: Producer, mut ready: mpsc::Receiver<Bytes>) -> Result<Body, Refusal> {
     let (first, producer, end) = tokio::select! {
         biased;
         end = &mut producer => {

@@ -20,7 +20,7 @@ use hyper::{HeaderMap, Method, Response, StatusCode};
 use crate::access::Rights;
 use crate::body::{self, Body, CHUNK_BYTES, Output};
 use crate::memory::Buffer;
-use crate::node::{ChangeSink, Chunks, Failure, Node, Subscription};
+use crate::node::{ChangeSink, Chunks, Failure, Subscription};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::service::{Call, Service};
@@ -38,10 +38,7 @@ const POSITION_EVENT: &str = "event: position\ndata\n";
 /// Maximum duration of a stream.
 const MAX_DURATION: Duration = Duration::from_secs(600);
 
-pub(crate) async fn answer<N: Node>(
-    service: &Service<N>,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     if call.method != Method::GET {
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""));
     }

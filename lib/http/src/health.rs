@@ -6,12 +6,12 @@
 
 use hyper::StatusCode;
 
+use crate::erased::DynNode;
 use crate::json::number;
-use crate::node::Node;
 use crate::query_string::QueryString;
 
 /// The response to `/readyz`.
-pub(crate) fn readiness<N: Node>(node: &N, parameters: &QueryString) -> (StatusCode, String) {
+pub(crate) fn readiness(node: &dyn DynNode, parameters: &QueryString) -> (StatusCode, String) {
     let mut text = "[+]node ok\n".to_owned();
     let mut is_ready = true;
     if parameters.has("noleader") {
@@ -47,7 +47,7 @@ pub(crate) fn readiness<N: Node>(node: &N, parameters: &QueryString) -> (StatusC
 }
 
 /// The response to `/health`.
-pub(crate) fn health<N: Node>(node: &N) -> (StatusCode, &'static str) {
+pub(crate) fn health(node: &dyn DynNode) -> (StatusCode, &'static str) {
     if node.checks().iter().all(|check| check.problem.is_none()) {
         (StatusCode::OK, r#"{"health":"true"}"#)
     } else {

@@ -21,6 +21,7 @@ mod connection;
 mod cross_origin;
 mod delivery;
 mod deprecated;
+mod erased;
 mod execution;
 mod forward;
 mod health;

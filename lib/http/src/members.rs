@@ -16,7 +16,8 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::body::Body;
-use crate::node::{Node, Role};
+use crate::erased::{DynNode, boxed};
+use crate::node::Role;
 use crate::rqlite::SERVED_BY;
 
 /// Maximum length of a version string.
@@ -39,8 +40,8 @@ pub(crate) struct Member {
 }
 
 /// Probes the selected members concurrently, each with the given `timeout`.
-pub(crate) async fn probe<N: Node>(
-    node: &Arc<N>,
+pub(crate) async fn probe(
+    node: &Arc<dyn DynNode>,
     is_wanted: impl Fn(u64) -> bool,
     timeout: Duration,
 ) -> Vec<Member> {
@@ -68,7 +69,7 @@ pub(crate) async fn probe<N: Node>(
             let answer = async move {
                 tokio::time::timeout(timeout, fetch_version(&*node, id, timeout)).await
             };
-            Some(tokio::spawn(answer))
+            Some(tokio::spawn(boxed(answer)))
         };
         probes.push((member, answer));
     }
@@ -91,8 +92,8 @@ pub(crate) async fn probe<N: Node>(
 }
 
 /// Returns a member's client URL, its version, and its response time.
-async fn fetch_version<N: Node>(
-    node: &N,
+async fn fetch_version(
+    node: &dyn DynNode,
     member: u64,
     timeout: Duration,
 ) -> io::Result<(String, String, Duration)> {
@@ -125,7 +126,7 @@ pub(crate) fn version_request() -> Request<Body> {
 }
 
 /// Opens an HTTP connection to another member.
-pub(crate) async fn connect<N: Node>(node: &N, member: u64) -> io::Result<SendRequest<Body>> {
+pub(crate) async fn connect(node: &dyn DynNode, member: u64) -> io::Result<SendRequest<Body>> {
     handshake(node.dial(member).await?).await
 }
 
@@ -135,10 +136,10 @@ pub(crate) async fn handshake(
 ) -> io::Result<SendRequest<Body>> {
     let connected = http1::handshake(TokioIo::new(stream)).await;
     let (sender, connection) = connected.map_err(io::Error::other)?;
-    tokio::spawn(async move {
+    tokio::spawn(boxed(async move {
         if let Err(error) = connection.await {
             log::debug!(error:%; "HTTP connection to another node failed");
         }
-    });
+    }));
     Ok(sender)
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use hyper::{Method, Response, StatusCode};
 
 use crate::body::{self, Body};
-use crate::node::{Chunks, Node};
+use crate::node::Chunks;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::service::{Call, Service};
@@ -29,10 +29,7 @@ pub(crate) fn handles(route: &str) -> bool {
     matches!(route, "/info" | "/export/" | "/sync/")
 }
 
-pub(crate) async fn answer<N: Node>(
-    service: &Service<N>,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     if call.method != Method::GET {
         let message = "a replica cannot push pages; turn off offline writes, so that the client sends its SQL";
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, message));
@@ -48,7 +45,7 @@ pub(crate) async fn answer<N: Node>(
     })
 }
 
-async fn respond<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
+async fn respond(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let (node, database) = (Arc::clone(&service.node), call.database);
     let (_, numbers) = call.uri.path().rsplit_once(call.route).unwrap_or_default();
     let numbers: Option<Vec<u32>> = numbers

@@ -18,6 +18,7 @@ use crate::compatibility::Compatibility;
 use crate::connection::Connection;
 use crate::cross_origin::Browsers;
 use crate::delivery::Deliveries;
+use crate::erased::{self, Boxed, Caller, Stream};
 use crate::heartbeat;
 use crate::hrana::socket::Upgrade;
 use crate::limits::Limits;
@@ -47,7 +48,13 @@ pub fn is_http(first: u8) -> bool {
 
 /// The HTTP server of a node.
 pub struct Server<N: Node> {
-    service: Arc<Service<N>>,
+    node: Arc<N>,
+    inner: Inner,
+}
+
+/// The part that is the same for every type of node.
+struct Inner {
+    service: Arc<Service>,
     /// The shutdown signal, to which every admitted connection subscribes.
     is_ending: watch::Sender<bool>,
     heartbeats: heartbeat::Connections,
@@ -71,11 +78,17 @@ impl<N: Node> Server<N> {
         browsers: Browsers,
         compatibility: Compatibility,
     ) -> Self {
-        Self {
-            service: Arc::new(Service::new(node, options, browsers, compatibility)),
+        let inner = Inner {
+            service: Arc::new(Service::new(
+                Arc::<N>::clone(&node),
+                options,
+                browsers,
+                compatibility,
+            )),
             is_ending: watch::Sender::new(false),
             heartbeats: heartbeat::Connections::default(),
-        }
+        };
+        Self { node, inner }
     }
 
     /// Serves a connection from `caller` until it closes. `received` holds the bytes that were already read to
@@ -100,6 +113,73 @@ impl<N: Node> Server<N> {
         received: Bytes,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         caller: N::Caller,
+        reset: Arc<AtomicBool>,
+    ) {
+        let caller = erased::caller(&self.node, caller);
+        self.inner
+            .serve(received, Box::new(stream), caller, reset)
+            .await;
+    }
+
+    /// Sends the heartbeats that forwarding nodes expect, on connections whose tasks are blocked. A node whose statements
+    /// can block its runtime calls this a few times per second, on another thread that has entered the runtime. Returns
+    /// whether any connection has heartbeats.
+    pub fn send_overdue_heartbeats(&self) -> bool {
+        self.inner.heartbeats.send_overdue()
+    }
+
+    /// Returns a function to call, within the runtime, before a statement allocates much memory. If this node then
+    /// vanishes, forwarding nodes do not send their requests in flight to the next leader.
+    pub fn large_allocation_notice(&self) -> impl Fn() + Send + Sync + use<N> {
+        let connections = self.inner.heartbeats.clone();
+        move || connections.announce()
+    }
+
+    /// The number of requests that were accepted as queued writes, and have not been processed yet.
+    pub fn queued_requests(&self) -> u64 {
+        self.inner.service.queue.pending()
+    }
+
+    /// Refuses all further queued writes, including those of requests that are under way. Call this after giving up on
+    /// [`end`](Self::end), so that nothing is acknowledged that will not be written.
+    pub fn close_queue(&self) {
+        self.inner.service.queue.close();
+    }
+
+    /// Whether the [shutdown](Self::end) has begun. New connections then get status 503, and do not delay it.
+    pub fn is_ending(&self) -> bool {
+        *self.inner.is_ending.borrow()
+    }
+
+    /// Shuts down gracefully: lets each connection finish its current request, closes idle streams, which rolls back
+    /// their transactions, and writes the queued writes. To limit the wait, apply a timeout to the future.
+    pub async fn end(&self) {
+        self.inner.is_ending.send_replace(true);
+        self.inner.service.relayed_feeds.end();
+        self.inner.is_ending.closed().await;
+        self.inner.service.streams.close();
+        self.inner.service.queue.drain().await;
+    }
+}
+
+impl Inner {
+    /// A future is compiled in the crate that polls it, unless it is boxed.
+    #[inline(never)]
+    fn serve(
+        &self,
+        received: Bytes,
+        stream: Box<dyn Stream>,
+        caller: Caller,
+        reset: Arc<AtomicBool>,
+    ) -> Boxed<'_, ()> {
+        Box::pin(self.run(received, stream, caller, reset))
+    }
+
+    async fn run(
+        &self,
+        received: Bytes,
+        stream: Box<dyn Stream>,
+        caller: Caller,
         reset: Arc<AtomicBool>,
     ) {
         let limits = &self.service.options.limits;
@@ -178,53 +258,13 @@ impl<N: Node> Server<N> {
     }
 
     /// Returns whether a new connection may run requests, and its shutdown signal. A connection that arrives during the
-    /// shutdown gets a detached signal, so that [`end`](Self::end) does not wait for it.
+    /// shutdown gets a detached signal, so that [`end`](Server::end) does not wait for it.
     fn admit(&self) -> (Result<(), Refusal>, watch::Receiver<bool>) {
         // Subscribe before the check, so that `end` cannot miss an admitted connection.
         let is_ending = self.is_ending.subscribe();
-        if self.is_ending() {
+        if *is_ending.borrow() {
             return (Err(Refusal::shutting_down()), watch::channel(true).1);
         }
         (Ok(()), is_ending)
-    }
-
-    /// Sends the heartbeats that forwarding nodes expect, on connections whose tasks are blocked. A node whose statements
-    /// can block its runtime calls this a few times per second, on another thread that has entered the runtime. Returns
-    /// whether any connection has heartbeats.
-    pub fn send_overdue_heartbeats(&self) -> bool {
-        self.heartbeats.send_overdue()
-    }
-
-    /// Returns a function to call, within the runtime, before a statement allocates much memory. If this node then
-    /// vanishes, forwarding nodes do not send their requests in flight to the next leader.
-    pub fn large_allocation_notice(&self) -> impl Fn() + Send + Sync + use<N> {
-        let connections = self.heartbeats.clone();
-        move || connections.announce()
-    }
-
-    /// The number of requests that were accepted as queued writes, and have not been processed yet.
-    pub fn queued_requests(&self) -> u64 {
-        self.service.queue.pending()
-    }
-
-    /// Refuses all further queued writes, including those of requests that are under way. Call this after giving up on
-    /// [`end`](Self::end), so that nothing is acknowledged that will not be written.
-    pub fn close_queue(&self) {
-        self.service.queue.close();
-    }
-
-    /// Whether the [shutdown](Self::end) has begun. New connections then get status 503, and do not delay it.
-    pub fn is_ending(&self) -> bool {
-        *self.is_ending.borrow()
-    }
-
-    /// Shuts down gracefully: lets each connection finish its current request, closes idle streams, which rolls back
-    /// their transactions, and writes the queued writes. To limit the wait, apply a timeout to the future.
-    pub async fn end(&self) {
-        self.is_ending.send_replace(true);
-        self.service.relayed_feeds.end();
-        self.is_ending.closed().await;
-        self.service.streams.close();
-        self.service.queue.drain().await;
     }
 }

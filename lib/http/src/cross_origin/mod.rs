@@ -22,7 +22,7 @@ use hyper::{HeaderMap, Method, StatusCode};
 pub use self::config::Browsers;
 pub(crate) use self::config::{authority, host_name, is_address};
 use self::config::{authority_of, is_loopback};
-use crate::node::Node;
+use crate::erased::DynNode;
 use crate::refusal::Refusal;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -67,7 +67,7 @@ impl OriginGuard {
     /// Refuses a request that a page of another site may have caused.
     pub(crate) fn check(
         &self,
-        node: &impl Node,
+        node: &dyn DynNode,
         method: &Method,
         route: &str,
         headers: &HeaderMap,
@@ -129,7 +129,7 @@ impl OriginGuard {
     }
 
     /// Whether a host name is outside the control of other sites.
-    fn is_own_name(&self, node: &impl Node, host: &str) -> bool {
+    fn is_own_name(&self, node: &dyn DynNode, host: &str) -> bool {
         if is_address(host) || is_loopback(host) || self.browsers.trusts_host(host) {
             return true;
         }

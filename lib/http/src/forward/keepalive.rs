@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::pool::ConnectionPool;
 use crate::body::{self, Body, Watcher};
+use crate::erased::{DynNode, boxed};
 use crate::heartbeat::SILENCE_TIMEOUT;
-use crate::node::Node;
 use crate::route::Target;
 use crate::{hrana, members};
 
@@ -97,9 +97,9 @@ impl Keepalives {
     }
 
     /// Marks a request that may take a lock, and sends keepalives to `leader` for it.
-    pub(super) fn cover<N: Node>(
+    pub(super) fn cover(
         self: &Arc<Self>,
-        node: &Arc<N>,
+        node: &Arc<dyn DynNode>,
         leader: u64,
         request: &mut Request<Body>,
     ) -> Option<Covered> {
@@ -121,7 +121,9 @@ impl Keepalives {
         state.leader = leader;
         state.active += 1;
         if !std::mem::replace(&mut state.is_sending, true) {
-            tokio::spawn(Arc::clone(self).send_all(Arc::downgrade(node), token));
+            tokio::spawn(boxed(
+                Arc::clone(self).send_all(Arc::downgrade(node), token),
+            ));
         }
         Some(Covered {
             keepalives: Arc::clone(self),
@@ -133,7 +135,7 @@ impl Keepalives {
     }
 
     /// Sends keepalives until the leader can have no lock for this node's clients.
-    async fn send_all<N: Node>(self: Arc<Self>, node: Weak<N>, token: u128) {
+    async fn send_all(self: Arc<Self>, node: Weak<dyn DynNode>, token: u128) {
         loop {
             sleep(INTERVAL).await;
             let (mut state, now) = (self.state.lock(), Instant::now());
@@ -150,13 +152,13 @@ impl Keepalives {
                 .extend(value.map(|it| (KEEPALIVE, it)));
             let (pool, leader) = (self.pool.clone(), state.leader);
             // A keepalive on a dead connection must not delay the next one.
-            tokio::spawn(timeout(SILENCE_TIMEOUT, async move {
+            tokio::spawn(boxed(timeout(SILENCE_TIMEOUT, async move {
                 let mut link = pool.get(&*node, leader).await.ok()?;
                 let response = link.sender.send_request(request).await.ok()?;
                 response.into_body().collect().await.ok()?;
                 pool.keep(link);
                 Some(())
-            }));
+            })));
         }
     }
 }

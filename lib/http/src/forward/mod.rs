@@ -25,8 +25,9 @@ use crate::access::{Rights, unauthorized};
 use crate::body::Body;
 use crate::compatibility::Tenant;
 use crate::cross_origin::BROWSER_HEADERS;
+use crate::erased::DynNode;
 use crate::heartbeat::SILENCE_TIMEOUT;
-use crate::node::{Leader, Node};
+use crate::node::Leader;
 use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::{self, Refusal};
@@ -129,9 +130,9 @@ impl Forwarder {
     }
 
     /// Forwards a request to `leader`.
-    pub(crate) async fn forward<N: Node>(
+    pub(crate) async fn forward(
         &self,
-        node: &Arc<N>,
+        node: &Arc<dyn DynNode>,
         leader: u64,
         sender: &Sender,
         request: Request<Body>,
@@ -141,9 +142,9 @@ impl Forwarder {
     }
 
     /// Like [`forward`](Self::forward), for one attempt of a request that may be retried.
-    pub(crate) async fn attempt<N: Node>(
+    pub(crate) async fn attempt(
         &self,
-        node: &Arc<N>,
+        node: &Arc<dyn DynNode>,
         leader: u64,
         sender: &Sender,
         request: Request<Body>,
@@ -155,9 +156,9 @@ impl Forwarder {
     }
 
     /// Returns a working connection to the leader. After a failure the request can be sent to the next leader.
-    pub(crate) async fn connect<N: Node>(
+    pub(crate) async fn connect(
         &self,
-        node: &N,
+        node: &dyn DynNode,
         leader: u64,
     ) -> Result<PooledConnection, Refusal> {
         tokio::select! {
@@ -171,9 +172,9 @@ impl Forwarder {
     }
 
     /// Forwards a request over an established connection to the leader.
-    pub(crate) async fn send<N: Node>(
+    pub(crate) async fn send(
         &self,
-        node: &Arc<N>,
+        node: &Arc<dyn DynNode>,
         link: PooledConnection,
         sender: &Sender,
         request: Request<Body>,
@@ -183,9 +184,9 @@ impl Forwarder {
             .await
     }
 
-    async fn send_recording<N: Node>(
+    async fn send_recording(
         &self,
-        node: &Arc<N>,
+        node: &Arc<dyn DynNode>,
         link: PooledConnection,
         sender: &Sender,
         mut request: Request<Body>,
@@ -239,9 +240,9 @@ impl Forwarder {
     }
 
     /// `sent` receives the time and the activity of the connection that carries the request.
-    async fn exchange<N: Node>(
+    async fn exchange(
         &self,
-        node: &N,
+        node: &dyn DynNode,
         mut link: PooledConnection,
         mut request: Request<Body>,
         sent: &mut Sent,
@@ -270,9 +271,9 @@ impl Forwarder {
     }
 
     /// Sends queued writes to the leader and returns the response body.
-    pub(crate) async fn post<N: Node>(
+    pub(crate) async fn post(
         &self,
-        node: &Arc<N>,
+        node: &Arc<dyn DynNode>,
         leader: u64,
         path: &str,
         headers: HeaderMap,
@@ -329,8 +330,8 @@ fn path_of(uri: &Uri) -> Uri {
 }
 
 /// Redirects the client to the leader. Fails if the leader does not report its URL, or is replaced meanwhile.
-pub(crate) async fn redirect<N: Node>(
-    node: &Arc<N>,
+pub(crate) async fn redirect(
+    node: &Arc<dyn DynNode>,
     leader: u64,
     head: &request::Parts,
     timeout: Duration,

@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::body::Body;
+use crate::erased::{DynNode, boxed};
 use crate::heartbeat::{self, LastHeard, Receiver};
 use crate::members;
-use crate::node::Node;
 
 /// Maximum number of idle connections.
 const MAX_IDLE: usize = 64;
@@ -32,7 +32,7 @@ pub(crate) struct PooledConnection {
 
 impl PooledConnection {
     /// Connects, and checks that the member responds before anything is sent that could take effect.
-    async fn open<N: Node>(node: &N, member: u64) -> io::Result<Self> {
+    async fn open(node: &dyn DynNode, member: u64) -> io::Result<Self> {
         let stream = Receiver::new(node.dial(member).await?);
         let last_heard = stream.last_heard();
         let mut sender = members::handshake(stream).await?;
@@ -77,7 +77,11 @@ struct Idle {
 
 impl ConnectionPool {
     /// Returns an idle connection to `member`, or a new one.
-    pub(crate) async fn get<N: Node>(&self, node: &N, member: u64) -> io::Result<PooledConnection> {
+    pub(crate) async fn get(
+        &self,
+        node: &dyn DynNode,
+        member: u64,
+    ) -> io::Result<PooledConnection> {
         if let Some(link) = self.take(member) {
             return Ok(link);
         }
@@ -108,7 +112,7 @@ impl ConnectionPool {
             idle.links.push(link);
         }
         if !std::mem::replace(&mut idle.is_swept, true) {
-            tokio::spawn(sweep(Arc::downgrade(&self.0)));
+            tokio::spawn(boxed(sweep(Arc::downgrade(&self.0))));
         }
     }
 }

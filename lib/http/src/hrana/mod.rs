@@ -33,11 +33,12 @@ use self::stream::Stream;
 use self::stream_table::Found;
 use crate::body::{self, Body, Output};
 use crate::body_budget::Reservation;
+use crate::erased::AnySession;
 use crate::execution::control;
 use crate::execution::retry_guard::{Resent, RetryGuard};
 use crate::json::{self, Reader};
 use crate::memory::Footprint;
-use crate::node::{Node, ReadConsistency, Session};
+use crate::node::{ReadConsistency, Session};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply::reply;
@@ -54,10 +55,7 @@ pub(crate) fn ends_with_baton(path: &str) -> bool {
 }
 
 /// Handles a Hrana request.
-pub(crate) async fn answer<N: Node>(
-    service: &Service<N>,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     match (call.route, &call.method) {
         // Version probe.
         ("/v1" | "/v2" | "/v3", &Method::GET) => {
@@ -77,8 +75,8 @@ pub(crate) async fn answer<N: Node>(
 /// Reads and parses a request body. Also returns the reservations that cover the result.
 ///
 /// This precedes the search for the stream, so a refused request leaves its stream and baton as they were.
-async fn read<N: Node, T: Send + 'static>(
-    service: &Service<N>,
+async fn read<T: Send + 'static>(
+    service: &Service,
     call: Call,
     read: fn(&mut Reader<'_>) -> Result<T, json::Error>,
 ) -> Result<(T, (Footprint, Arc<Reservation>)), Refusal> {
@@ -94,14 +92,14 @@ async fn read<N: Node, T: Send + 'static>(
 }
 
 /// Returns the stream that a baton identifies, or a new one. `first` is the first statement to run.
-async fn resume<N: Node>(
-    service: &Service<N>,
+async fn resume(
+    service: &Service,
     baton: Option<&str>,
     first: Option<&Stmt>,
     database: String,
     permit: &Permit,
     resent: Resent,
-) -> Result<Stream<N::Session>, Refusal> {
+) -> Result<Stream<AnySession>, Refusal> {
     let found = baton.map(|baton| service.streams.take(baton, &database, permit));
     let lost = match found.transpose()? {
         Some(Found::Waiting(mut stream)) => {
@@ -141,7 +139,7 @@ async fn resume<N: Node>(
     Ok(stream)
 }
 
-async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
+async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
     let resent = Resent::of(&call.headers);
     let (is_socket, delivery) = (
@@ -196,7 +194,7 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
     Ok(reply(StatusCode::OK, JSON, body.await?))
 }
 
-async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
+async fn cursor(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
     let resent = Resent::of(&call.headers);
     let (is_socket, delivery) = (
@@ -254,7 +252,7 @@ where
     Ok(reply(StatusCode::OK, JSON, body.await?))
 }
 
-async fn execute<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
+async fn execute(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
     let resent = Resent::of(&call.headers);
     let (stmt, held) = read(service, call, parse::single).await?;
@@ -267,7 +265,7 @@ async fn execute<N: Node>(service: &Service<N>, call: Call) -> Result<Response<B
     written.await
 }
 
-async fn run_batch<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
+async fn run_batch(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
     let resent = Resent::of(&call.headers);
     let (cursor, held) = read(service, call, parse::cursor).await?;

@@ -21,6 +21,7 @@ use super::baton::{self, Loss};
 use super::stream::Stream;
 use crate::access::Rights;
 use crate::delivery::Delivery;
+use crate::erased::boxed;
 use crate::node::Session;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
@@ -154,7 +155,7 @@ impl<S: Session> StreamTable<S> {
         };
         // Held until the stream is in the table: the task may look for it at once.
         let mut waiting = self.waiting.lock();
-        let timer = tokio::spawn(async move {
+        let timer = tokio::spawn(boxed(async move {
             tokio::select! {
                 _ = tokio::time::timeout(timeout, permit.revoked(needed)) => {}
                 () = abandoned => log::warn!(
@@ -166,7 +167,7 @@ impl<S: Session> StreamTable<S> {
                 // Closing a session can be slow, so it happens outside the lock.
                 drop(expired);
             }
-        });
+        }));
         let kept = Waiting {
             stream,
             owner,

@@ -16,6 +16,7 @@ use tokio::task::AbortHandle;
 use super::{Permit, revocation};
 use crate::access::Rights;
 use crate::body::{Body, CHUNK_BYTES};
+use crate::erased::boxed;
 
 /// See the [module](self).
 pub(crate) struct Guarded {
@@ -44,7 +45,7 @@ impl Permit {
             reader: None,
         }));
         let watched = Arc::downgrade(&shared);
-        let watcher = tokio::spawn(async move {
+        let watcher = tokio::spawn(boxed(async move {
             self.revoked(needed).await;
             let Some(shared) = watched.upgrade() else {
                 return;
@@ -57,7 +58,7 @@ impl Permit {
             if let Some(reader) = reader {
                 reader.wake();
             }
-        });
+        }));
         Body::Guarded(Guarded {
             shared,
             watcher: watcher.abort_handle(),

@@ -10,7 +10,7 @@ use super::{API_VERSION, DEFAULT_TIMEOUT, timestamps};
 use crate::access::{Credentials, Rights};
 use crate::body::Body;
 use crate::members::{self, Member};
-use crate::node::{Leader, Node, Role, Status};
+use crate::node::{Leader, Role, Status};
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply;
@@ -38,16 +38,13 @@ fn described(member: &Member) -> Value {
     node
 }
 
-async fn members<N: Node>(
-    service: &Service<N>,
-    parameters: &QueryString,
-) -> Result<Vec<Member>, Refusal> {
+async fn members(service: &Service, parameters: &QueryString) -> Result<Vec<Member>, Refusal> {
     let timeout = parameters.duration("timeout")?.unwrap_or(PROBE_TIMEOUT);
     Ok(members::probe(&service.node, |_| true, timeout).await)
 }
 
-pub(super) async fn nodes<N: Node>(
-    service: &Service<N>,
+pub(super) async fn nodes(
+    service: &Service,
     parameters: &QueryString,
 ) -> Result<Response<Body>, Refusal> {
     let members = members(service, parameters).await?;
@@ -62,8 +59,8 @@ pub(super) async fn nodes<N: Node>(
     Ok(reply::json(nodes.to_string()))
 }
 
-pub(super) async fn leader<N: Node>(
-    service: &Service<N>,
+pub(super) async fn leader(
+    service: &Service,
     parameters: &QueryString,
 ) -> Result<Response<Body>, Refusal> {
     let members = members(service, parameters).await?;
@@ -83,10 +80,7 @@ fn named(body: &[u8]) -> Result<u64, Refusal> {
     })
 }
 
-pub(super) async fn remove<N: Node>(
-    service: &Service<N>,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(super) async fn remove(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let member = named(&service.read_small_body(call.upload).await?.bytes)?;
     match call.parameters.has("force") {
         true => service.node.force_remove(member).await?,
@@ -95,10 +89,7 @@ pub(super) async fn remove<N: Node>(
     Ok(reply::empty(StatusCode::OK))
 }
 
-pub(super) async fn step_down<N: Node>(
-    service: &Service<N>,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(super) async fn step_down(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let is_json = call
         .headers
         .get(CONTENT_TYPE)
@@ -130,14 +121,8 @@ pub(super) async fn step_down<N: Node>(
     Ok(reply::empty(StatusCode::OK))
 }
 
-pub(super) async fn status<N: Node>(
-    service: &Service<N>,
-    call: &Call,
-) -> Result<Response<Body>, Refusal> {
-    let nobody = N::Caller::default();
-    let rights = service
-        .node
-        .rights(&nobody, &Credentials::Nobody, &call.database);
+pub(super) async fn status(service: &Service, call: &Call) -> Result<Response<Body>, Refusal> {
+    let rights = service.node.anonymous_rights(&call.database);
     let is_open = rights.await == Rights::ALL;
     let mut status = status_json(&service.node.status(), service.queue.written(), is_open);
     if let Some(key) = call.parameters.get("key") {

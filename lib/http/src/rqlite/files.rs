@@ -20,7 +20,7 @@ use super::script::Script;
 use crate::access;
 use crate::body::{self, Body, Output};
 use crate::memory::Footprint;
-use crate::node::{Chunks, Failure, Node, ReadConsistency};
+use crate::node::{Chunks, Failure, ReadConsistency};
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
@@ -134,10 +134,7 @@ pub(crate) fn rewrite_dump<B>(
     Ok(())
 }
 
-pub(super) async fn backup<N: Node>(
-    service: &Service<N>,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(super) async fn backup(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let parameters = &call.parameters;
     let format = parameters.get("fmt").unwrap_or_default().to_lowercase();
     let reads = if parameters.has("noleader") {
@@ -196,10 +193,7 @@ pub(super) async fn backup<N: Node>(
 }
 
 /// Handles `/db/load`. An SQLite file replaces the database, and SQL is executed.
-pub(super) async fn load<N: Node>(
-    service: &Service<N>,
-    mut call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(super) async fn load(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
     if call.upload.begins_with(MAGIC).await? {
         if !call.rights.replace {
             return Err(access::unauthorized());
@@ -243,10 +237,7 @@ pub(super) async fn load<N: Node>(
 }
 
 /// Handles `/boot`, which accepts only an SQLite file.
-pub(super) async fn boot<N: Node>(
-    service: &Service<N>,
-    mut call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(super) async fn boot(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
     if !call.upload.begins_with(MAGIC).await? {
         return Err(Refusal::bad_request("invalid SQLite data"));
     }

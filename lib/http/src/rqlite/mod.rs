@@ -43,7 +43,7 @@ use crate::access::{AccessLevel, Rights};
 use crate::body::{self, Body};
 use crate::execution::retry_guard::{Resent, RetryGuard};
 use crate::json::{self, Long};
-use crate::node::{Node, ReadConsistency};
+use crate::node::ReadConsistency;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
@@ -59,10 +59,7 @@ pub(crate) const SERVED_BY: HeaderName = HeaderName::from_static("x-rqlite-serve
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Handles an rqlite request.
-pub(crate) async fn answer<N: Node>(
-    service: &Service<N>,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     match (call.route, &call.method) {
         ("/db/execute", &Method::POST) if call.parameters.has("queue") => {
             queue::enqueue(service, call).await
@@ -97,8 +94,8 @@ pub(crate) fn is_follower_read(route: &str, method: &Method, parameters: &QueryS
 }
 
 /// Serves a linearizable read on a follower. After a refusal, the request can be forwarded to the leader.
-pub(crate) async fn follower_read<N: Node>(
-    service: &Service<N>,
+pub(crate) async fn follower_read(
+    service: &Service,
     call: Call,
 ) -> Result<Response<Body>, Refusal> {
     let mut options = RequestOptions::new(&call.parameters, Kind::Query, call.rights)?;
@@ -111,7 +108,7 @@ pub(crate) fn only_reads(body: &BufferedBody, account: &Account) -> bool {
     Statements::parse(body, account).is_ok_and(|statements| !run::may_write(&statements))
 }
 
-async fn read_statements<N: Node>(service: &Service<N>, call: Call) -> Result<Statements, Refusal> {
+async fn read_statements(service: &Service, call: Call) -> Result<Statements, Refusal> {
     if call.method == Method::GET {
         let query = call.parameters.get("q").filter(|sql| !sql.is_empty());
         let query = query.ok_or_else(|| Refusal::bad_request("query parameter not set"))?;
@@ -174,17 +171,13 @@ fn reads(parameters: &QueryString, is_follower_read: bool) -> Result<ReadConsist
     })
 }
 
-async fn statements<N: Node>(
-    service: &Service<N>,
-    call: Call,
-    kind: Kind,
-) -> Result<Response<Body>, Refusal> {
+async fn statements(service: &Service, call: Call, kind: Kind) -> Result<Response<Body>, Refusal> {
     let options = RequestOptions::new(&call.parameters, kind, call.rights)?;
     run_statements(service, call, options).await
 }
 
-async fn run_statements<N: Node>(
-    service: &Service<N>,
+async fn run_statements(
+    service: &Service,
     call: Call,
     mut options: RequestOptions,
 ) -> Result<Response<Body>, Refusal> {
@@ -230,7 +223,7 @@ async fn run_statements<N: Node>(
 }
 
 /// Handles `/db/sql`. Statements are returned unchanged: each runs only once, so none needs rewriting.
-async fn rewritten<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
+async fn rewritten(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let statements = read_statements(service, call).await?;
     let body = body::produce(&service.memory, move |mut out| async move {
         out.push(r#"{"results":["#);

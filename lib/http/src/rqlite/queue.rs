@@ -28,11 +28,12 @@ use super::state::State;
 use super::{DEFAULT_TIMEOUT, failure, read_statements, sql};
 use crate::access::Rights;
 use crate::body::{self, Body, CHUNK_BYTES};
+use crate::erased::{DynNode, boxed};
 use crate::execution::retry_guard::{Resent, RetryGuard};
 use crate::forward::{FORWARDED, Forwarder};
 use crate::json;
 use crate::memory::Footprint;
-use crate::node::{Chunks, Leader, Node, ReadConsistency};
+use crate::node::{Chunks, Leader, ReadConsistency};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
@@ -168,9 +169,9 @@ impl Queue {
         }
     }
 
-    async fn push<N: Node>(
+    async fn push(
         &self,
-        service: &Service<N>,
+        service: &Service,
         origin: Origin,
         statements: Statements,
         is_stateful: bool,
@@ -190,7 +191,12 @@ impl Queue {
         }
         if let Some(start) = tail.start.take() {
             let (node, forwarder) = (Arc::clone(&service.node), Arc::clone(&service.forwarder));
-            tokio::spawn(write_all(start, node, forwarder, service.memory.clone()));
+            tokio::spawn(boxed(write_all(
+                start,
+                node,
+                forwarder,
+                service.memory.clone(),
+            )));
         }
         tail.number += 1;
         slot.send(Item {
@@ -205,10 +211,7 @@ impl Queue {
     }
 }
 
-pub(super) async fn enqueue<N: Node>(
-    service: &Service<N>,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(super) async fn enqueue(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let timeout = call
         .parameters
         .duration("timeout")?
@@ -328,9 +331,9 @@ pub(super) fn is_forwarded_batch(call: &Call) -> bool {
 }
 
 /// Writes batches until the queue is dropped.
-async fn write_all<N: Node>(
+async fn write_all(
     mut start: Start,
-    node: Arc<N>,
+    node: Arc<dyn DynNode>,
     forwarder: Arc<Forwarder>,
     account: Account,
 ) {
@@ -399,8 +402,8 @@ async fn next(ahead: &mut Option<Item>, items: &mut mpsc::Receiver<Item>) -> Opt
 }
 
 /// Writes a batch, unless its sender has lost write access since it was queued.
-async fn write_permitted<N: Node>(
-    node: &Arc<N>,
+async fn write_permitted(
+    node: &Arc<dyn DynNode>,
     forwarder: &Forwarder,
     origin: &Origin,
     statements: &Statements,
@@ -412,8 +415,8 @@ async fn write_permitted<N: Node>(
 }
 
 /// Writes a batch on the leader. Errors of individual statements do not fail it.
-async fn write<N: Node>(
-    node: &Arc<N>,
+async fn write(
+    node: &Arc<dyn DynNode>,
     forwarder: &Forwarder,
     origin: &Origin,
     statements: &Statements,
@@ -455,8 +458,8 @@ async fn write<N: Node>(
     })
 }
 
-async fn write_here<N: Node>(
-    node: &N,
+async fn write_here(
+    node: &dyn DynNode,
     origin: &Origin,
     statements: Statements,
     account: &Account,

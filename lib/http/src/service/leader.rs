@@ -14,14 +14,14 @@ use super::{AuthorizedRequest, Service};
 use crate::body::Body;
 use crate::execution::retry_guard::RESENT;
 use crate::forward::{self, FORWARDED, Losses, Sender, UNDONE};
-use crate::node::{Leader, Node};
+use crate::node::Leader;
 use crate::refusal::Refusal;
 use crate::upload::{BufferedBody, Upload};
 
 /// Delay before a request is retried on a node that was not the leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-impl<N: Node> Service<N> {
+impl Service {
     /// Returns `answer`, unless it is 410 Gone. Then the request, which has no body, is forwarded, because the leader
     /// may still have the data. A client that `reconnects` retries until the leader has been asked.
     pub(super) async fn or_leader(

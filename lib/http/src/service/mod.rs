@@ -25,11 +25,11 @@ use crate::compatibility::Compatibility;
 use crate::cross_origin::Browsers;
 use crate::cross_origin::OriginGuard;
 use crate::delivery::{Delivery, Forwarders};
+use crate::erased::{AnySession, Caller, DynNode};
 use crate::forward::keepalive::KEEPALIVE;
 use crate::forward::{self, Forwarder, Sender, UNDONE};
 use crate::memory::SMALL_BYTES;
 use crate::metrics::Requests;
-use crate::node::Node;
 use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
@@ -44,14 +44,14 @@ use crate::{access, changes, health, hrana, proxy, replicas, rqlite, status_page
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// State shared by all requests.
-pub(crate) struct Service<N: Node> {
-    pub(crate) node: Arc<N>,
+pub(crate) struct Service {
+    pub(crate) node: Arc<dyn DynNode>,
     pub(crate) options: Options,
     pub(crate) forwarder: Arc<Forwarder>,
     pub(crate) forwarders: Forwarders,
     pub(crate) relayed_feeds: RelayedFeeds,
     pub(crate) queue: rqlite::Queue,
-    pub(crate) streams: Arc<hrana::StreamTable<N::Session>>,
+    pub(crate) streams: Arc<hrana::StreamTable<AnySession>>,
     /// The node's client URL.
     url: HeaderValue,
     pub(crate) memory: Account,
@@ -118,9 +118,9 @@ impl AuthorizedRequest<'_> {
     }
 }
 
-impl<N: Node> Service<N> {
+impl Service {
     pub(crate) fn new(
-        node: Arc<N>,
+        node: Arc<dyn DynNode>,
         options: Options,
         browsers: Browsers,
         compatibility: Compatibility,
@@ -168,7 +168,7 @@ impl<N: Node> Service<N> {
     pub(crate) async fn answer(
         self: Arc<Self>,
         mut request: Request<Incoming>,
-        caller: N::Caller,
+        caller: Caller,
         foreign_keys: Arc<ConnectionSettings>,
         admission: Result<(), Refusal>,
     ) -> Result<Response<Body>, Infallible> {
@@ -251,7 +251,7 @@ impl<N: Node> Service<N> {
         target: &Target<'_>,
         parameters: QueryString,
         request: Request<Incoming>,
-        caller: &N::Caller,
+        caller: &Caller,
     ) -> Result<Response<Body>, Refusal> {
         let route = target
             .route
@@ -259,13 +259,11 @@ impl<N: Node> Service<N> {
         let credentials = Credentials::of(request.headers());
         let forwarded = Forwarded::of(request.headers());
         let original = match described_caller(request.headers()) {
-            Some(description) => self.node.forwarded_caller(caller, &description).await,
+            Some(description) => caller.forwarded(&description).await,
             None => None,
         };
         let caller = original.as_ref().unwrap_or(caller);
-        let permit = self
-            .node
-            .authorize(caller, &credentials, forwarded, &target.database);
+        let permit = caller.authorize(&credentials, forwarded, &target.database);
         let permit = permit.await;
         let reconnects =
             event_source::reconnects(route, request.method(), request.headers(), &parameters);

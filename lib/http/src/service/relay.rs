@@ -10,8 +10,8 @@ use hyper::{HeaderMap, Request, Response, StatusCode};
 use super::{AuthorizedRequest, LEADER_TIMEOUT, Service};
 use crate::access::{Credentials, Forwarded, Rights, unauthorized};
 use crate::body::Body;
+use crate::erased::Caller;
 use crate::forward::Sender;
-use crate::node::Node;
 use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
@@ -19,24 +19,21 @@ use crate::route;
 use crate::upload::BufferedBody;
 
 /// A client with its credentials, and the database that it uses.
-pub(crate) struct Client<N: Node> {
-    pub(crate) service: Arc<Service<N>>,
-    pub(crate) caller: N::Caller,
+pub(crate) struct Client {
+    pub(crate) service: Arc<Service>,
+    pub(crate) caller: Caller,
     pub(crate) database: String,
     /// The headers of each request, including `Authorization` if the client has credentials.
     pub(crate) headers: HeaderMap,
 }
 
-impl<N: Node> Client<N> {
+impl Client {
     /// Checks the credentials for a POST to `route`. Also returns the rights that the client must keep while it runs.
     pub(crate) async fn authorize(&self, route: &str) -> Result<(Permit, Rights), Refusal> {
-        let (node, credentials) = (&self.service.node, Credentials::of(&self.headers));
-        let permit = node.authorize(
-            &self.caller,
-            &credentials,
-            Forwarded::default(),
-            &self.database,
-        );
+        let credentials = Credentials::of(&self.headers);
+        let permit = self
+            .caller
+            .authorize(&credentials, Forwarded::default(), &self.database);
         let permit = permit.await;
         let needed = self
             .service

@@ -21,9 +21,9 @@ use tokio::time::{Instant, timeout};
 use super::statements::ReportWithStatements;
 use crate::access::Rights;
 use crate::body::Body;
+use crate::erased::DynNode;
 use crate::forward::FORWARDED;
 use crate::members;
-use crate::node::Node;
 use crate::reply::JSON;
 
 /// Timeout for one node. The page shows which nodes did not respond, and the browser polls again soon.
@@ -67,7 +67,7 @@ struct State {
 
 impl Collector {
     /// Returns the current reports of all nodes.
-    pub(super) async fn reports<N: Node>(&self, node: &Arc<N>, sender: Sender<'_>) -> Reports {
+    pub(super) async fn reports(&self, node: &Arc<dyn DynNode>, sender: Sender<'_>) -> Reports {
         let round = self.round_of(sender);
         let gather = async || {
             let reports = self.gather(node, sender).await;
@@ -95,7 +95,7 @@ impl Collector {
         round
     }
 
-    async fn gather<N: Node>(&self, node: &Arc<N>, sender: Sender<'_>) -> Reports {
+    async fn gather(&self, node: &Arc<dyn DynNode>, sender: Sender<'_>) -> Reports {
         let own = ReportWithStatements::own(&**node, sender.rights);
         let mut asked = JoinSet::new();
         for member in own
@@ -133,8 +133,8 @@ impl Collector {
 }
 
 /// Sends a POST request to another node and returns the response.
-pub(super) async fn post<N: Node>(
-    node: &N,
+pub(super) async fn post(
+    node: &dyn DynNode,
     member: u64,
     path: &'static str,
     sender: Sender<'_>,
@@ -160,8 +160,8 @@ fn request(method: Method, path: &'static str, sender: Sender<'_>, json: Bytes) 
     request
 }
 
-async fn exchange<N: Node>(
-    node: &N,
+async fn exchange(
+    node: &dyn DynNode,
     member: u64,
     kept: Option<Connection>,
     request: Request<Body>,

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::report::Transaction;
 use super::statements::{self, ReportWithStatements, StatementStats};
 use crate::access::{Credentials, Rights};
+use crate::erased::{Caller, DynNode};
 use crate::metrics::{Family, Sample};
-use crate::node::Node;
 
 /// Maximum number of databases in a report. The largest ones are kept.
 const MAX_DATABASES: usize = 1000;
@@ -36,16 +36,16 @@ pub struct AttachedActivity {
 }
 
 /// The sender of a request for status information.
-pub(crate) struct Viewer<'r, N: Node> {
-    pub(crate) node: &'r N,
-    pub(crate) caller: &'r N::Caller,
+pub(crate) struct Viewer<'r> {
+    pub(crate) node: &'r dyn DynNode,
+    pub(crate) caller: &'r Caller,
     pub(crate) credentials: &'r Credentials,
     pub(crate) rights: Rights,
 }
 
 impl ReportWithStatements {
     /// This node's report for a viewer with these rights, who may not see all of it yet.
-    pub(super) fn own<N: Node>(node: &N, rights: Rights) -> Self {
+    pub(super) fn own(node: &dyn DynNode, rights: Rights) -> Self {
         let (mut report, mut attached) = (node.report(), node.attached_activity());
         if !rights.cluster {
             let with_attachments = attached.transactions.iter_mut().map(|(open, _)| open);
@@ -129,9 +129,9 @@ impl AttachedActivity {
     }
 }
 
-impl<N: Node> Viewer<'_, N> {
+impl Viewer<'_> {
     async fn readable(&self, databases: BTreeSet<String>) -> BTreeSet<String> {
-        let readable = self.node.readable(self.caller, self.credentials, databases);
+        let readable = self.caller.readable(self.credentials, databases);
         readable.await
     }
 

@@ -39,7 +39,6 @@ pub use self::statements::StatementStats;
 use crate::body::Body;
 use crate::forward::FORWARDED;
 use crate::metrics;
-use crate::node::Node;
 use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
@@ -71,10 +70,7 @@ pub(crate) fn handles(route: &str) -> bool {
 }
 
 /// Serves the page itself, and ends transactions.
-pub(crate) async fn answer<N: Node>(
-    service: &Service<N>,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let is_get = matches!(call.method, Method::GET | Method::HEAD);
     match call.route {
         "/overview/end" if call.method == Method::POST => end(service, call).await,
@@ -84,12 +80,12 @@ pub(crate) async fn answer<N: Node>(
 }
 
 /// Answers `/overview` and `/metrics` with what the viewer may see.
-pub(crate) async fn disclose<N: Node>(
-    service: &Service<N>,
+pub(crate) async fn disclose(
+    service: &Service,
     route: &str,
     head: &request::Parts,
     parameters: &QueryString,
-    viewer: Viewer<'_, N>,
+    viewer: Viewer<'_>,
     permit: &Permit,
 ) -> Result<Response<Body>, Refusal> {
     if !matches!(head.method, Method::GET | Method::HEAD) {
@@ -206,7 +202,7 @@ struct EndRequest {
 }
 
 /// Ends a transaction, on whichever node it is.
-async fn end<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
+async fn end(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let body = service.read_small_body(call.upload).await?;
     let ending: EndRequest = serde_json::from_slice(&body.bytes).map_err(|_| {
         Refusal::bad_request("request body must be {\"node\":NUMBER,\"transaction\":NUMBER}")

@@ -11,7 +11,6 @@ use super::upstream::{Download, Payload, aborted, out_of_memory};
 use crate::execution::read_only::Effect;
 use crate::hrana::error::StreamError;
 use crate::json;
-use crate::node::Node;
 
 /// How much is received ahead of the client. A batch with a smaller result completes without a fetch.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -34,10 +33,7 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    pub(super) async fn open<N: Node>(
-        session: &mut Session<N>,
-        payload: Payload,
-    ) -> Result<Self, StreamError> {
+    pub(super) async fn open(session: &mut Session, payload: Payload) -> Result<Self, StreamError> {
         let mut cursor = Self {
             download: session.begin_cursor(&payload).await?,
             running: Some(payload),
@@ -52,9 +48,9 @@ impl Cursor {
         self.running.is_some()
     }
 
-    pub(super) async fn fetch<N: Node>(
+    pub(super) async fn fetch(
         &mut self,
-        session: &mut Session<N>,
+        session: &mut Session,
         max_count: u32,
     ) -> Result<Reply, StreamError> {
         self.fill(session).await?;
@@ -82,9 +78,9 @@ impl Cursor {
 
     /// Discards the remaining entries. Cancelling a batch ends its session, so one that writes or whose session has state
     /// gets `limit` to complete.
-    pub(super) async fn close<N: Node>(
+    pub(super) async fn close(
         mut self,
-        session: &mut Session<N>,
+        session: &mut Session,
         limit: Duration,
     ) -> Result<(), StreamError> {
         let Some(batch) = &self.running else {
@@ -121,7 +117,7 @@ impl Cursor {
     }
 
     /// Receives until the batch has completed, or the buffer is full and has a whole line.
-    async fn fill<N: Node>(&mut self, session: &mut Session<N>) -> Result<(), StreamError> {
+    async fn fill(&mut self, session: &mut Session) -> Result<(), StreamError> {
         let (mut has_line, mut searched) = (false, 0);
         while let Some(batch) = &self.running {
             let bytes = &self.download.buffer.data;

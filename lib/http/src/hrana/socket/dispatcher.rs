@@ -19,7 +19,6 @@ use crate::hrana::error::StreamError;
 use crate::hrana::model::Request;
 use crate::json;
 use crate::memory::Footprint;
-use crate::node::Node;
 use crate::refusal::Refusal;
 use crate::service::Client;
 
@@ -28,9 +27,9 @@ const MAX_TOKEN_BYTES: usize = 24 << 10;
 /// The memory of an idle stream: its task and its queue.
 const STREAM_BYTES: usize = 12 << 10;
 
-struct Stream<N: Node> {
+struct Stream {
     /// The tickets of the jobs bound the length of this queue.
-    jobs: mpsc::UnboundedSender<Job<N>>,
+    jobs: mpsc::UnboundedSender<Job>,
     cursor: Option<i32>,
 }
 
@@ -43,21 +42,21 @@ enum Action {
 }
 
 /// See the [module](self).
-pub(super) struct Dispatcher<N: Node> {
+pub(super) struct Dispatcher {
     /// The client, with the credentials of its handshake.
-    client: Client<N>,
+    client: Client,
     version: u8,
     outbox: Outbox,
     /// The outcome of the latest `hello`.
-    login: Option<Arc<Login<N>>>,
+    login: Option<Arc<Login>>,
     stored: StoredSql,
-    streams: HashMap<i32, Stream<N>>,
+    streams: HashMap<i32, Stream>,
     workers: JoinSet<()>,
     is_closed: watch::Sender<bool>,
 }
 
-impl<N: Node> Dispatcher<N> {
-    pub(super) fn new(client: Client<N>, version: u8, outbox: Outbox) -> Self {
+impl Dispatcher {
+    pub(super) fn new(client: Client, version: u8, outbox: Outbox) -> Self {
         Self {
             stored: StoredSql::new(&client.service.memory),
             client,
@@ -207,7 +206,7 @@ impl<N: Node> Dispatcher<N> {
         }
     }
 
-    async fn log_in(&self, token: Option<String>) -> Result<Login<N>, Refusal> {
+    async fn log_in(&self, token: Option<String>) -> Result<Login, Refusal> {
         let mut client = Client {
             service: Arc::clone(&self.client.service),
             caller: self.client.caller.clone(),
@@ -259,7 +258,7 @@ impl<N: Node> Dispatcher<N> {
         request: SocketRequest,
         bytes: usize,
         memory: Footprint,
-        login: &Arc<Login<N>>,
+        login: &Arc<Login>,
     ) -> Result<Action, StreamError> {
         Ok(match request {
             SocketRequest::Run { stream_id, request } => {
@@ -311,7 +310,7 @@ impl<N: Node> Dispatcher<N> {
         })
     }
 
-    fn open_stream(&mut self, id: i32, login: &Arc<Login<N>>) -> Result<(), StreamError> {
+    fn open_stream(&mut self, id: i32, login: &Arc<Login>) -> Result<(), StreamError> {
         if self.streams.len() >= self.client.service.options.limits.streams {
             return Err(StreamError::new("BLOCKED", "too many streams are open"));
         }
@@ -360,7 +359,7 @@ impl<N: Node> Dispatcher<N> {
         })
     }
 
-    fn queue(&mut self, stream_id: i32, job: Job<N>) -> Result<(), CloseFrame> {
+    fn queue(&mut self, stream_id: i32, job: Job) -> Result<(), CloseFrame> {
         let is_last = matches!(job.work, Work::Close);
         let queued = self
             .streams

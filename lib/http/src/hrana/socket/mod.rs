@@ -37,7 +37,7 @@ use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body
 
 use self::dispatcher::Dispatcher;
 use crate::body::Body;
-use crate::node::Node;
+use crate::erased::Caller;
 use crate::refusal::Refusal;
 use crate::reply;
 use crate::service::{Client, Service};
@@ -111,10 +111,10 @@ pub(crate) fn accept(
 
 impl Upgrade {
     /// Serves the socket until it is closed and its transactions are rolled back.
-    pub(crate) async fn serve<N: Node>(
+    pub(crate) async fn serve(
         self,
-        service: Arc<Service<N>>,
-        caller: N::Caller,
+        service: Arc<Service>,
+        caller: Caller,
         is_ending: watch::Receiver<bool>,
     ) {
         // The HTTP connection has finished, so the upgrade is complete or has failed.

@@ -10,11 +10,11 @@ use ferrolite_sql_text::{TransactionEffect, classify};
 use super::protocol::Reply;
 use super::settings::Settings;
 use super::upstream::{Download, Login, Payload};
+use crate::erased::boxed;
 use crate::hrana::baton::{self, Loss};
 use crate::hrana::error::StreamError;
 use crate::hrana::model::Request;
 use crate::memory::OUT_OF_MEMORY;
-use crate::node::Node;
 use crate::rqlite::is_begin;
 
 pub(super) const EXPIRED: &str = "STREAM_EXPIRED";
@@ -33,8 +33,8 @@ enum Transaction {
 }
 
 /// See the [module](self).
-pub(super) struct Session<N: Node> {
-    login: Arc<Login<N>>,
+pub(super) struct Session {
+    login: Arc<Login>,
     /// `None` if the leader has no session for the stream.
     baton: Option<String>,
     transaction: Transaction,
@@ -62,8 +62,8 @@ fn expired(loss: &str) -> StreamError {
     )
 }
 
-impl<N: Node> Session<N> {
-    pub(super) fn new(login: Arc<Login<N>>) -> Self {
+impl Session {
+    pub(super) fn new(login: Arc<Login>) -> Self {
         Self {
             login,
             baton: None,
@@ -80,7 +80,7 @@ impl<N: Node> Session<N> {
     }
 
     /// Continues with the credentials of the latest `hello`. A session never passes to another user.
-    pub(super) fn log_in(&mut self, login: Arc<Login<N>>) {
+    pub(super) fn log_in(&mut self, login: Arc<Login>) {
         let (old, new) = (&self.login.permit, &login.permit);
         if !old.has_sender_of(new) {
             // The leader identifies a client without a name by its token, so the session needs the old one while it is valid.
@@ -180,7 +180,7 @@ impl<N: Node> Session<N> {
         self.has_lost_state |= std::mem::take(&mut self.settings.has_other_state);
         if let Some(baton) = self.take_baton() {
             self.has_lost_counts = true;
-            tokio::spawn(Arc::clone(&self.login).close(baton));
+            tokio::spawn(boxed(Arc::clone(&self.login).close(baton)));
         }
     }
 

@@ -16,7 +16,6 @@ use crate::hrana::error::StreamError;
 use crate::hrana::model::{Request, Sql, Text};
 use crate::hrana::retraction;
 use crate::memory::{Buffer, Footprint};
-use crate::node::Node;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::service::{Client, LEADER_TIMEOUT};
@@ -27,8 +26,8 @@ pub(super) const PIPELINE: &str = "/v3/pipeline";
 const FREE_BYTES: usize = 16 << 10;
 
 /// A client whose `hello` was accepted.
-pub(super) struct Login<N: Node> {
-    pub(super) client: Client<N>,
+pub(super) struct Login {
+    pub(super) client: Client,
     pub(super) permit: Permit,
 }
 
@@ -163,7 +162,7 @@ impl Download {
     }
 }
 
-impl<N: Node> Login<N> {
+impl Login {
     /// Runs a request in the session that `baton` identifies, or in a new one.
     pub(super) async fn exchange(
         &self,

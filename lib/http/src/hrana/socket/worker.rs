@@ -14,7 +14,6 @@ use super::transport::{Outbox, Ticket};
 use super::upstream::{Login, Payload};
 use crate::hrana::error::StreamError;
 use crate::memory::Footprint;
-use crate::node::Node;
 
 pub(super) enum Work {
     Run(Payload),
@@ -26,19 +25,19 @@ pub(super) enum Work {
 }
 
 /// A queued request.
-pub(super) struct Job<N: Node> {
+pub(super) struct Job {
     pub(super) request_id: i32,
     pub(super) work: Work,
     /// The login that was current when the request arrived.
-    pub(super) login: Arc<Login<N>>,
+    pub(super) login: Arc<Login>,
     pub(super) ticket: Ticket,
 }
 
 /// See the [module](self).
-pub(super) struct Worker<N: Node> {
-    jobs: mpsc::UnboundedReceiver<Job<N>>,
+pub(super) struct Worker {
+    jobs: mpsc::UnboundedReceiver<Job>,
     outbox: Outbox,
-    session: Session<N>,
+    session: Session,
     /// The open cursor, or the error for a fetch.
     cursor: Result<Cursor, StreamError>,
     /// How long an unread cursor may keep its snapshot and locks.
@@ -47,10 +46,10 @@ pub(super) struct Worker<N: Node> {
     _memory: Footprint,
 }
 
-impl<N: Node> Worker<N> {
+impl Worker {
     pub(super) fn new(
-        login: Arc<Login<N>>,
-        jobs: mpsc::UnboundedReceiver<Job<N>>,
+        login: Arc<Login>,
+        jobs: mpsc::UnboundedReceiver<Job>,
         outbox: Outbox,
         memory: Footprint,
     ) -> Self {
@@ -95,7 +94,7 @@ impl<N: Node> Worker<N> {
         self.session.close().await;
     }
 
-    async fn next_job(&mut self) -> Option<Job<N>> {
+    async fn next_job(&mut self) -> Option<Job> {
         if self.cursor.as_ref().is_ok_and(Cursor::is_running) {
             if let Ok(job) = timeout(self.cursor_timeout, self.jobs.recv()).await {
                 return job;
@@ -109,7 +108,7 @@ impl<N: Node> Worker<N> {
         self.jobs.recv().await
     }
 
-    async fn perform(&mut self, work: Work, login: Arc<Login<N>>) -> Result<Reply, StreamError> {
+    async fn perform(&mut self, work: Work, login: Arc<Login>) -> Result<Reply, StreamError> {
         match work {
             Work::Run(payload) => {
                 self.session.log_in(login);

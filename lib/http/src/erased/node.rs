@@ -1,0 +1,132 @@
+//! A [`Node`] of any type, with its callers and streams.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ferrolite_memory::Account;
+use futures_util::TryFutureExt;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::sinks::{AnyChangeSink, AnyChunks, DynChangeSink, DynChunks};
+use super::{AnySession, Boxed, Fallible, object_safe};
+use crate::{
+    AttachedActivity, Check, Credentials, Family, Forwarded, Leader, Node, Permit, Protection,
+    ReadConsistency, Refusal, ReplicaFrames, Report, Rights, StatementStats, Status, Subscription,
+    Upload,
+};
+
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+object_safe!(DynNode: Sync for Node {
+    fn login_error(&self) -> Option<String> { Node::login_error(self) }
+    fn status(&self) -> Status { Node::status(self) }
+    fn latency(&self) -> Duration { Node::latency(self) }
+    fn memory(&self) -> Account { Node::memory(self) }
+    fn checks(&self) -> Vec<Check> { Node::checks(self) }
+    fn metrics(&self) -> Vec<Family> { Node::metrics(self) }
+    fn report(&self) -> Report { Node::report(self) }
+    fn peer_versions(&self) -> BTreeMap<u64, String> { Node::peer_versions(self) }
+    fn protection(&self) -> Protection { Node::protection(self) }
+    fn stores_data(&self) -> bool { Node::stores_data(self) }
+    fn is_proxy(&self) -> bool { Node::is_proxy(self) }
+    fn statements(&self) -> Vec<StatementStats> { Node::statements(self) }
+    fn attached_activity(&self) -> AttachedActivity { Node::attached_activity(self) }
+    fn remove(&self, member: u64) -> Fallible<'_> { Box::pin(Node::remove(self, member)) }
+    fn force_remove(&self, member: u64) -> Fallible<'_> { Box::pin(Node::force_remove(self, member)) }
+    fn transfer(&self, to: Option<u64>) -> Fallible<'_> { Box::pin(Node::transfer(self, to)) }
+    fn end_transaction(&self, id: u64) -> Boxed<'_, bool> { Box::pin(Node::end_transaction(self, id)) }
+    fn open_for<'a>(&'a self, permit: &'a Permit, database: &'a str, reads: ReadConsistency) -> Fallible<'a, AnySession> {
+        Box::pin(Node::open_for(self, permit, database, reads).map_ok(AnySession::new))
+    }
+    fn dial(&self, member: u64) -> Boxed<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(Node::dial(self, member).map_ok(|it| Box::new(it) as _))
+    }
+    fn dial_within(&self, member: u64, timeout: Duration) -> Boxed<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(Node::dial_within(self, member, timeout).map_ok(|it| Box::new(it) as _))
+    }
+    fn export<'a>(&'a self, database: &'a str, reads: ReadConsistency, file: &'a mut dyn DynChunks) -> Fallible<'a> {
+        Box::pin(async move { Node::export(self, database, reads, &mut AnyChunks(file)).await })
+    }
+    fn import_for<'a>(&'a self, database: &'a str, file: &'a mut Upload, user: Option<Arc<str>>) -> Boxed<'a, Result<(), Refusal>> {
+        Box::pin(Node::import_for(self, database, file, user))
+    }
+    fn changes<'a>(&'a self, database: &'a str, subscription: Subscription, sink: &'a mut dyn DynChangeSink) -> Fallible<'a> {
+        Box::pin(async move { Node::changes(self, database, subscription, &mut AnyChangeSink(sink)).await })
+    }
+    fn replica_generation<'a>(&'a self, database: &'a str, may_create: bool) -> Fallible<'a, u32> {
+        Box::pin(Node::replica_generation(self, database, may_create))
+    }
+    fn replica_export<'a>(&'a self, database: &'a str, generation: u32, file: &'a mut dyn DynChunks) -> Fallible<'a> {
+        Box::pin(async move { Node::replica_export(self, database, generation, &mut AnyChunks(file)).await })
+    }
+    fn replica_frames<'a>(&'a self, database: &'a str, generation: u32, frames: Range<u32>) -> Fallible<'a, ReplicaFrames> {
+        Box::pin(Node::replica_frames(self, database, generation, frames))
+    }
+    fn anonymous_rights<'a>(&'a self, database: &'a str) -> Boxed<'a, Rights> {
+        Box::pin(async move { self.rights(&Default::default(), &Credentials::Nobody, database).await })
+    }
+    fn wait_for_leader<'a>(&'a self, is_wanted: Box<dyn Fn(Leader) -> bool + Send + Sync + 'a>) -> Boxed<'a, Leader> {
+        Box::pin(self.leader(is_wanted))
+    }
+});
+
+impl dyn DynNode + '_ {
+    /// See [`Node::leader`].
+    pub(crate) fn leader<'a>(
+        &'a self,
+        is_wanted: impl Fn(Leader) -> bool + Send + Sync + 'a,
+    ) -> Boxed<'a, Leader> {
+        self.wait_for_leader(Box::new(is_wanted))
+    }
+}
+
+/// A [`Node::Caller`] together with its node.
+pub(crate) type Caller = Arc<dyn DynCaller>;
+
+pub(crate) fn caller<N: Node>(node: &Arc<N>, caller: N::Caller) -> Caller {
+    Arc::new((Arc::clone(node), caller))
+}
+
+pub(crate) trait DynCaller: Send + Sync {
+    fn authorize<'a>(
+        &'a self,
+        credentials: &'a Credentials,
+        forwarded: Forwarded<'a>,
+        database: &'a str,
+    ) -> Boxed<'a, Permit>;
+    fn forwarded<'a>(&'a self, description: &'a str) -> Boxed<'a, Option<Caller>>;
+    fn readable<'a>(
+        &'a self,
+        credentials: &'a Credentials,
+        databases: BTreeSet<String>,
+    ) -> Boxed<'a, BTreeSet<String>>;
+}
+
+impl<N: Node> DynCaller for (Arc<N>, N::Caller) {
+    fn authorize<'a>(
+        &'a self,
+        credentials: &'a Credentials,
+        forwarded: Forwarded<'a>,
+        database: &'a str,
+    ) -> Boxed<'a, Permit> {
+        Box::pin(self.0.authorize(&self.1, credentials, forwarded, database))
+    }
+
+    fn forwarded<'a>(&'a self, description: &'a str) -> Boxed<'a, Option<Caller>> {
+        let found = self.0.forwarded_caller(&self.1, description);
+        Box::pin(async { Some(caller(&self.0, found.await?)) })
+    }
+
+    fn readable<'a>(
+        &'a self,
+        credentials: &'a Credentials,
+        databases: BTreeSet<String>,
+    ) -> Boxed<'a, BTreeSet<String>> {
+        Box::pin(self.0.readable(&self.1, credentials, databases))
+    }
+}
