@@ -14,6 +14,7 @@ use super::shipper::Shipper;
 use crate::error::Error;
 use crate::options::Options;
 use crate::replica::handle::Handle;
+use crate::scheduling::erased::boxed;
 
 /// Starts the uploader, if a backup is configured. It is active while the node is the leader. Its runtime is stored in
 /// `runtime`, also on failure, and the caller shuts it down.
@@ -40,8 +41,8 @@ pub(crate) fn start(
     let _inside = runtime.enter();
     let shipper = Shipper::new(handle.clone(), config.clone(), config.open()?);
     let progress = shipper.progress();
-    let uploader = runtime.spawn(shipper.run(cluster.clone()));
+    let uploader = runtime.spawn(boxed(shipper.run(cluster.clone())));
     let supervisor = Arc::clone(&progress);
-    runtime.spawn(async move { supervisor.supervise(uploader).await });
+    runtime.spawn(boxed(async move { supervisor.supervise(uploader).await }));
     Ok(Some(progress))
 }

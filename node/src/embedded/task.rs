@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use crate::scheduling::erased::boxed;
 use ferrolite_socket::InlineServer;
 use ferrolite_sql::BorrowedThread;
 use parking_lot::Mutex;
@@ -51,7 +52,7 @@ impl SharedTask {
             wake: Notify::new(),
         });
         let owner = Owner(Arc::clone(&task));
-        runtime.spawn(async move { owner.run().await });
+        runtime.spawn(boxed(async move { owner.run().await }));
         task
     }
 

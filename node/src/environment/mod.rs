@@ -25,6 +25,7 @@ use ferrolite_wal::backend::{Backend, DirBackend, Layer};
 use tokio::time::Instant;
 
 use crate::error::Error;
+use crate::scheduling::erased::{Outcome, downcast};
 use crate::scheduling::threads::run_on_worker;
 use crate::sys;
 
@@ -155,6 +156,15 @@ impl Workers {
         self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Panicked> {
+        self.run_erased(Box::new(|| Box::new(work())))
+            .await
+            .map(downcast)
+    }
+
+    async fn run_erased(
+        self,
+        work: Box<dyn FnOnce() -> Outcome + Send>,
+    ) -> Result<Outcome, Panicked> {
         match self {
             Self::Threads => match run_on_worker(work).await {
                 None => pending().await,

@@ -11,6 +11,7 @@ use crate::peers::Connector;
 use crate::peers::admission;
 use crate::replica::Fence;
 use crate::replica::handle::Handle;
+use crate::scheduling::erased::boxed;
 
 impl NodeBuilder {
     /// Fails if the node still runs at its address in `members`. That is checked only if the address or the directory has
@@ -35,9 +36,9 @@ impl NodeBuilder {
             let handle = handle.clone();
             let (calls, (answer, answered)) = (Arc::clone(calls), std::sync::mpsc::channel());
             let finding = format!("node {} is running at {known}", self.id);
-            runtime.spawn(async move {
+            runtime.spawn(boxed(async move {
                 answer.send(admission::is_running(&handle, &calls, &known).await)
-            });
+            }));
             if answered.recv() == Ok(true) {
                 return Err(Error::Fenced(format!(
                     "{finding}, so {}",

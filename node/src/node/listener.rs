@@ -39,6 +39,7 @@ use crate::context::Context;
 use crate::gateway;
 use crate::log_throttle::LogThrottle;
 use crate::peers::{Addresses, Connector, Identity, Inbound};
+use crate::scheduling::erased::boxed;
 use crate::sys::descriptors::{self, limit_reached_by};
 use crate::sys::listener::Acceptor;
 use crate::users::Subject;
@@ -163,7 +164,7 @@ pub(super) async fn listen(acceptor: Acceptor, protocols: Protocols, services: S
         let services = services.clone();
         let (own, is_local) = (Task::default(), acceptor.is_local());
         let task = Arc::clone(&own);
-        let serving = tokio::spawn(async move {
+        let serving = tokio::spawn(boxed(async move {
             let certificates = services.context.certificates.as_ref();
             let time_limit = slot.time_limit();
             let served = match admit(stream, is_local, certificates, time_limit, task).await {
@@ -174,7 +175,7 @@ pub(super) async fn listen(acceptor: Acceptor, protocols: Protocols, services: S
             if let Err(error) = served {
                 log::debug!(error:%; "a connection ended early");
             }
-        });
+        }));
         // Cannot fail: the cell is new.
         drop(own.set(serving.abort_handle()));
     }

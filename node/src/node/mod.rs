@@ -48,6 +48,7 @@ use crate::error::Error;
 use crate::peers::{Addresses, Connector};
 use crate::replica::event::{Event, Status};
 use crate::replica::handle::Handle;
+use crate::scheduling::erased::boxed;
 use crate::scheduling::threads::ThreadPlan;
 pub use crate::sys::listener::Listener;
 use crate::web::Web;
@@ -254,7 +255,7 @@ impl Node {
 
     fn in_background(&self, work: impl Future<Output = ()> + Send + 'static) {
         if let Ok(network) = self.network.handle() {
-            network.spawn(work);
+            network.spawn(boxed(work));
         }
     }
 

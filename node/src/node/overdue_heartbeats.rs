@@ -13,6 +13,7 @@ use ferrolite_wire::heartbeat::INTERVAL;
 use super::watchdog::Watchdog;
 use crate::gateway::HeartbeatSenders;
 use crate::replica::handle::Handle;
+use crate::scheduling::erased::boxed;
 use crate::web::Web;
 
 /// The pause while a connection is in use.
@@ -39,7 +40,9 @@ pub(super) fn run(
         if is_occupied && !is_stalled {
             is_probing.store(true, Ordering::Relaxed);
             let is_probing = Arc::clone(&is_probing);
-            runtime.spawn(async move { is_probing.store(false, Ordering::Relaxed) });
+            runtime.spawn(boxed(
+                async move { is_probing.store(false, Ordering::Relaxed) },
+            ));
         }
         let (leads, leadership) = {
             let status = handle.status.borrow();

@@ -31,6 +31,7 @@ use crate::peers::{Addresses, Connector, Identity, Peers};
 use crate::replica::LogRunner;
 use crate::replica::handle::Handle;
 use crate::replica::work_queue::WorkQueue;
+use crate::scheduling::erased::boxed;
 use crate::scheduling::threads::ThreadPlan;
 use crate::settings_record::{Setting, SettingsRecord};
 use crate::storage::identity::{self, RolePolicy};
@@ -123,7 +124,7 @@ impl NodeBuilder {
             .map(|it| it.members.clone())
             .or(handle.status().configuration);
         self.refuse_copy(&handle, members.as_ref(), &address, (&runtime, &calls))?;
-        runtime.spawn(calls.watch_stalls());
+        runtime.spawn(boxed(calls.watch_stalls()));
         let peers = Peers::new(
             Arc::clone(&identity),
             handle.clone(),
@@ -166,7 +167,7 @@ impl NodeBuilder {
         {
             let log_runner = LogRunner::new(LogWriter::new(Arc::clone(&store), to_write));
             if runtime.metrics().num_workers() > 1 {
-                runtime.spawn(Arc::clone(&log_runner).run_task(handle.clone()));
+                runtime.spawn(boxed(Arc::clone(&log_runner).run_task(handle.clone())));
             }
             let driver = Arc::clone(&driver);
             let run = move || log_runner.run_thread(&driver);
@@ -200,7 +201,9 @@ impl NodeBuilder {
         let backup_health =
             BackupHealth::new(handle.clone(), backup.clone(), Arc::clone(&settings));
         let backup_health = Arc::new(backup_health);
-        runtime.spawn(Arc::clone(&backup_health).watch(self.options.election_timeout().1));
+        runtime.spawn(boxed(
+            Arc::clone(&backup_health).watch(self.options.election_timeout().1),
+        ));
         let heartbeats = Arc::<HeartbeatSenders>::default();
         let users = Arc::new(Users::new(
             handle.clone(),
@@ -211,7 +214,7 @@ impl NodeBuilder {
         if let Some(record) = spare_record.as_ref().filter(|_| handle.status().is_spare) {
             users.resume_as_spare(record.has_users);
         }
-        runtime.spawn(Arc::clone(&users).keep());
+        runtime.spawn(boxed(Arc::clone(&users).keep()));
         let has_plain_backup = self.options.has_plain_backup();
         if encryption.is_some() && has_plain_backup {
             log::warn!("the data directory is encrypted, but the backup is not; add --backup-key");
@@ -246,7 +249,7 @@ impl NodeBuilder {
         });
         let clients = self.cluster_clients(&node, true);
         if let Some(certificates) = certificates {
-            runtime.spawn(certificates.keep());
+            runtime.spawn(boxed(certificates.keep()));
         }
         let parts = web::Parts {
             context: Arc::clone(&context),
@@ -257,7 +260,7 @@ impl NodeBuilder {
         let web = http.map(|settings| Arc::new(Web::new(parts, settings)));
         node.web.clone_from(&web);
         if let Some(web) = &web {
-            runtime.spawn(web.remember());
+            runtime.spawn(boxed(web.remember()));
         }
         {
             let (stop, stopped) = std::sync::mpsc::channel();
@@ -274,7 +277,7 @@ impl NodeBuilder {
             node.posting = Some(posting);
             let (calls, addresses) = (Arc::clone(&node.calls), Arc::clone(&addresses));
             let members = remote::Members { calls, addresses };
-            runtime.spawn(webhook::run(handle.clone(), members, posts, begun));
+            runtime.spawn(boxed(webhook::run(handle.clone(), members, posts, begun)));
         }
         let may_ask_members = self.dial.is_none() || self.has_peers;
         let anonymous = NodeHost {
@@ -296,7 +299,7 @@ impl NodeBuilder {
             election_timeout: self.options.election_timeout().1,
             record: spare_record,
         };
-        runtime.spawn(spare.run());
+        runtime.spawn(boxed(spare.run()));
         let command = self.command(&address);
         let services = Services {
             context,
@@ -319,13 +322,17 @@ impl NodeBuilder {
                 address: on,
                 source,
             })?;
-            runtime.spawn(listener::listen(acceptor, protocols, services.clone()));
+            runtime.spawn(boxed(listener::listen(
+                acceptor,
+                protocols,
+                services.clone(),
+            )));
         }
-        runtime.spawn(pending_promotions::keep(
+        runtime.spawn(boxed(pending_promotions::keep(
             handle.clone(),
             promised,
             self.directory.clone(),
-        ));
+        )));
         let rediscovery = Rediscovery {
             handle,
             addresses,
@@ -334,7 +341,7 @@ impl NodeBuilder {
             command,
             time_limit: self.options.election_timeout().1 * rediscovery::INITIAL_DELAY_TIMEOUTS,
         };
-        runtime.spawn(rediscovery.run());
+        runtime.spawn(boxed(rediscovery.run()));
         Ok(node)
     }
 

@@ -43,6 +43,7 @@ use crate::liveness::Redial;
 use crate::messages::{PeerMessage, SUPPORTS_VIRTUAL_TABLES};
 use crate::replica::handle::Handle;
 use crate::replica::transport::Transport;
+use crate::scheduling::erased::boxed;
 
 /// Timeout for a peer to accept a connection, and to respond to the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -170,7 +171,7 @@ impl Peers {
                 calls: Arc::clone(&self.calls),
                 outgoing: Arc::clone(&outgoing),
             };
-            let task = self.runtime.spawn(line.run()).abort_handle();
+            let task = self.runtime.spawn(boxed(line.run())).abort_handle();
             let link = Link {
                 address,
                 outgoing,

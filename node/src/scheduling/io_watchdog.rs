@@ -6,6 +6,7 @@
 //! the leader would conclude that it has lost its quorum. While a statement runs on a network thread, the replica's
 //! thread therefore spawns an empty task periodically. The thread that wakes for it then polls the sockets.
 
+use crate::scheduling::erased::boxed;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -27,7 +28,7 @@ impl IoWatchdog {
     pub(crate) fn call(&self, network: &tokio::runtime::Handle) -> bool {
         let is_needed = self.0.load(Ordering::Relaxed) != 0;
         if is_needed {
-            drop(network.spawn(async {}));
+            drop(network.spawn(boxed(async {})));
         }
         is_needed
     }
@@ -85,9 +86,9 @@ mod tests {
         drop(inside);
         let (begun, has_begun) = channel();
         let (end, until) = channel();
-        runtime.spawn(serve(served, begun, until));
+        runtime.spawn(boxed(serve(served, begun, until)));
         let (heard, is_heard) = channel();
-        runtime.spawn(serve(listened, heard, channel().1));
+        runtime.spawn(boxed(serve(listened, heard, channel().1)));
 
         let io_watchdog = IoWatchdog::default();
         let occupied = io_watchdog.occupy();

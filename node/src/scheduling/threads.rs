@@ -13,6 +13,7 @@ use parking_lot::RwLock;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
+use super::erased::Outcome;
 use crate::options::Options;
 use crate::sys::memory::{Machine, mapping_limit};
 use crate::sys::process::max_threads;
@@ -142,9 +143,9 @@ impl ThreadPlan {
 }
 
 /// Runs `work` on a worker of the current runtime. Returns `None` if the runtime stops first.
-pub(crate) async fn run_on_worker<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Option<std::thread::Result<T>> {
+pub(crate) async fn run_on_worker(
+    work: Box<dyn FnOnce() -> Outcome + Send>,
+) -> Option<std::thread::Result<Outcome>> {
     let (done, outcome) = oneshot::channel();
     let mut has_worker = submit(Box::new(move || {
         drop(done.send(catch_unwind(AssertUnwindSafe(work))))

@@ -56,6 +56,7 @@ use crate::databases::live::{DeletionWatch, LiveDatabase};
 use crate::metrics::Client;
 use crate::replica::drain::Ticket;
 use crate::replica::handle::Handle;
+use crate::scheduling::erased::{Outcome, downcast};
 use crate::scheduling::permits::Purpose;
 
 /// The range of `PRAGMA busy_timeout` when it waits at all.
@@ -280,6 +281,15 @@ impl ClientDatabase {
         &mut self,
         work: impl FnOnce(&mut ClientSession) -> T + Send + 'static,
     ) -> Result<T, Failure> {
+        self.run_erased(Box::new(|session| Box::new(work(session))))
+            .await
+            .map(downcast)
+    }
+
+    async fn run_erased(
+        &mut self,
+        work: Box<dyn FnOnce(&mut ClientSession) -> Outcome + Send>,
+    ) -> Result<Outcome, Failure> {
         let SessionState::Open(mut session) =
             std::mem::replace(&mut self.state, SessionState::Away)
         else {
@@ -327,20 +337,18 @@ impl ClientDatabase {
         let session = self.session()?;
         let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| work(session)));
         drop(occupied);
-        match outcome {
-            Ok(outcome) => Ok(outcome),
-            Err(_) => {
-                // The engine panicked in an unknown state and must not be used again.
-                if let SessionState::Open(session) =
-                    std::mem::replace(&mut self.state, SessionState::Away)
-                {
-                    self.handle
-                        .engine_failed(&session.database, "a statement panicked");
-                    session.sql.abandon();
-                }
-                Err(Failure::engine_failed())
-            }
+        outcome.map_err(|_| self.abandon_session())
+    }
+
+    /// The engine panicked in an unknown state and must not be used again.
+    fn abandon_session(&mut self) -> Failure {
+        if let SessionState::Open(session) = std::mem::replace(&mut self.state, SessionState::Away)
+        {
+            self.handle
+                .engine_failed(&session.database, "a statement panicked");
+            session.sql.abandon();
         }
+        Failure::engine_failed()
     }
 
     /// Runs the statement if it is a [`Setting`], which the node handles without the engine. Returns it and the offset

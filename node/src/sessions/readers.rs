@@ -24,6 +24,7 @@ use super::statements::program_bytes;
 use super::values::ColumnInfo;
 use crate::databases::live::LiveDatabase;
 use crate::environment::Workers;
+use crate::scheduling::erased::boxed;
 use crate::scheduling::prepared_memory::{Holder, PreparedMemory, ProgramCharge};
 
 /// The largest page cache of a reader. The node's limit for all caches also applies.
@@ -98,15 +99,15 @@ impl Readers {
         }
         let (readers, database) = (Arc::clone(self), Arc::clone(database));
         let programs = Holder::new(memory);
-        tokio::spawn(
-            workers.run(move || match Reader::connect(&database, programs) {
+        tokio::spawn(boxed(workers.run(move || {
+            match Reader::connect(&database, programs) {
                 Ok(reader) => {
                     readers.put_back(reader);
                     readers.is_connecting.store(false, Ordering::Release);
                 }
                 Err(error) => log::debug!(error:%; "cannot open a shared read session"),
-            }),
-        );
+            }
+        })));
     }
 }
 

@@ -103,6 +103,30 @@ pub(super) fn queue<P>(workers: Workers) -> (mpsc::Sender<P>, mpsc::Receiver<P>)
     mpsc::channel(workers.queue_capacity(QUEUE_CAPACITY))
 }
 
+/// Returns the work that streams the result of a statement to `parts`, and returns what is still unsent.
+pub(super) fn rows<F: RowFormat>(
+    parts: mpsc::Sender<F::Part>,
+    observed: oneshot::Sender<CommitWait>,
+    workers: Workers,
+) -> impl FnOnce(&mut ClientSession, &mut CachedStatement) -> Result<Vec<F::Part>, Error> {
+    move |session, cached| {
+        if cached.statement.needs_write_lock() {
+            return session.held_rows::<F>(cached);
+        }
+        let mut stream = Stream::<F, _> {
+            parts,
+            workers,
+            working: Arc::clone(&session.working),
+            observed: Some(observed),
+            release: session.observed(session.needs_confirmation()),
+            client_wait: Cell::default(),
+        };
+        let last = F::make(session, cached, &mut stream);
+        session.meter.exclude(stream.client_wait.get());
+        Ok(vec![last?])
+    }
+}
+
 /// A sink that sends parts to the client's task, and blocks while the channel is full.
 pub(crate) struct Stream<F: RowFormat, R> {
     pub(super) parts: mpsc::Sender<F::Part>,

@@ -11,6 +11,7 @@ use ferrolite_http::Permit;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::scheduling::erased::boxed;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::interrupts::{Interrupts, Observer};
 
@@ -79,7 +80,7 @@ impl Pool {
         {
             waiting.is_watched = true;
             let pool = Arc::downgrade(self);
-            runtime.spawn(async move {
+            runtime.spawn(boxed(async move {
                 loop {
                     tokio::select! {
                         () = tokio::time::sleep(IDLE_TIMEOUT / 2) => {}
@@ -90,7 +91,7 @@ impl Pool {
                         return;
                     }
                 }
-            });
+            }));
         }
     }
 

@@ -38,15 +38,17 @@ impl Invocation {
     }
 }
 
+/// An `async fn` is compiled in each crate that awaits it. A boxed future is compiled once, here.
+pub(crate) type Started<'a> = Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
+
 impl Action {
-    /// An `async fn` is compiled in each crate that awaits it. A boxed future is compiled once, here.
     #[inline(never)]
-    fn start(self) -> Pin<Box<dyn Future<Output = Result<()>> + Send>> {
+    fn start(self) -> Started<'static> {
         match self {
             Self::Import(job) => Box::pin(job.run()),
             Self::Export(job) => Box::pin(job.run()),
             Self::Changes(args, history) => Box::pin(changes::run_in(args, history)),
-            Self::Shell(args, variant) => Box::pin(shell::run_with_variant(args.into(), variant)),
+            Self::Shell(args, variant) => shell::run_with_variant(args.into(), variant),
             Self::Cluster(args, is_forced) => Box::pin(cluster::run_with_force(args, is_forced)),
             Self::Revoke(args) => Box::pin(users::revoke(args)),
             Self::Statements(args) => Box::pin(statements::run(args)),

@@ -1,6 +1,5 @@
 //! Runs a statement on its route, and waits until its outcome may be returned.
 
-use std::cell::Cell;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -17,7 +16,7 @@ use crate::sessions::group_commit::queue::{self, WriteRequest};
 use crate::sessions::params::Params;
 use crate::sessions::result_set::ExecSummary;
 use crate::sessions::route::{Load, Route};
-use crate::sessions::streaming::{self, Client, RowFormat, Stream};
+use crate::sessions::streaming::{self, Client, RowFormat};
 use crate::sessions::text::Text;
 use crate::sessions::waiting::Execution;
 use crate::sessions::{meter, snapshots};
@@ -139,22 +138,13 @@ impl ClientDatabase {
         let held = self.session()?.held();
         let links = self.session()?.links.all();
         let job = self.run(move |session| {
-            session.with_statement(&text, &params, grants, route, |session, cached| {
-                if cached.statement.needs_write_lock() {
-                    return session.held_rows::<F>(cached);
-                }
-                let mut stream = Stream::<F, _> {
-                    parts,
-                    workers,
-                    working: Arc::clone(&session.working),
-                    observed: Some(observed),
-                    release: session.observed(session.needs_confirmation()),
-                    client_wait: Cell::default(),
-                };
-                let last = F::make(session, cached, &mut stream);
-                session.meter.exclude(stream.client_wait.get());
-                Ok(vec![last?])
-            })
+            session.with_statement(
+                &text,
+                &params,
+                grants,
+                route,
+                streaming::rows::<F>(parts, observed, workers),
+            )
         });
         let job = async { (job.await, Instant::now()) };
         let mut released = None;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::{ClientSession, ExecutionMode};
+use crate::scheduling::erased::boxed;
 use crate::sessions::commit_wait::CommitWait;
 
 /// The state of the transaction after a statement.
@@ -33,7 +34,7 @@ impl ClientSession {
             if hands_over && let Ok(runtime) = tokio::runtime::Handle::try_current() {
                 // The runtime keeps the task that was woken last for this thread. With another task in that place, the next
                 // writer starts on an idle thread, while this one encodes and sends the pages.
-                drop(runtime.spawn(async {}));
+                drop(runtime.spawn(boxed(async {})));
             }
             self.handle.driver.drive();
         }

@@ -47,6 +47,7 @@ use tokio::sync::oneshot;
 use super::session::{GroupCommitSession, Ran, Verdict};
 use crate::databases::live::LiveDatabase;
 use crate::replica::handle::Handle;
+use crate::scheduling::erased::boxed;
 use crate::sessions::client_session::{MAX_BEHIND_BYTES, reopen_if_schema_inconsistent};
 use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
@@ -212,7 +213,7 @@ fn spawn_if_pending(task: impl Future<Output = ()> + Send + 'static) {
         // The runtime polls a new task at once, which replaces this waker.
         let mut context = Context::from_waker(Waker::noop());
         if task.as_mut().poll(&mut context).is_pending() {
-            tokio::spawn(task);
+            tokio::spawn(boxed(task));
         }
     });
     drop(std::panic::catch_unwind(start));
@@ -476,13 +477,13 @@ impl Runner {
         }
         // One task waits for all, so that each client's task is woken only once.
         let (handle, database) = (self.handle.clone(), Arc::clone(&self.database));
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let released = wait_for_commit(&handle, &database, release).await;
             for (write, verdict) in batch {
                 let outcome = outcome(verdict, &released);
                 let _ = write.answer.send(Answer::Final(outcome));
             }
-        });
+        }));
     }
 
     /// Fails all queued writes.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::scheduling::erased::boxed;
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
@@ -34,12 +35,12 @@ impl<K: PartialEq + Send + 'static, V: Send + 'static> Tickets<K, V> {
         if tickets.len() == MAX_TICKETS {
             tickets.remove(0).expiry.abort();
         }
-        let expiry = tokio::spawn(async move {
+        let expiry = tokio::spawn(boxed(async move {
             tokio::time::sleep(LIFETIME).await;
             if let Some(all) = all.upgrade() {
                 all.lock().retain(|it| it.expiry.id() != tokio::task::id());
             }
-        });
+        }));
         tickets.push(Ticket {
             database: database.to_owned(),
             key,

@@ -47,6 +47,7 @@ use clap::Args;
 use ferrolite_client::Staleness;
 
 use crate::error::Result;
+use crate::invocation::Started;
 use crate::render::{Mode, Variant};
 use crate::servers::{Access, Servers};
 use editor::Editor;
@@ -204,7 +205,12 @@ pub async fn run(options: ShellOptions) -> Result<()> {
 }
 
 /// Like [`run`], with a variant of the output mode.
-pub(crate) async fn run_with_variant(options: ShellOptions, variant: Variant) -> Result<()> {
+#[inline(never)]
+pub(crate) fn run_with_variant(options: ShellOptions, variant: Variant) -> Started<'static> {
+    Box::pin(run_until_end(options, variant))
+}
+
+async fn run_until_end(options: ShellOptions, variant: Variant) -> Result<()> {
     let prompt = options.sql.is_empty()
         && match options.input {
             Input::Detect => std::io::stdin().is_terminal(),

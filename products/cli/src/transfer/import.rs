@@ -17,6 +17,7 @@ use crate::deletion;
 use crate::error::{Error, Result};
 use crate::input::Input;
 use crate::interrupt::Interrupts;
+use crate::invocation::Started;
 use crate::servers::Servers;
 use crate::shell::import::{TableArgs, TableMode, import_table};
 
@@ -68,7 +69,11 @@ pub async fn run(args: ImportArgs) -> Result<()> {
 /// # Errors
 /// Same as [`run`].
 pub async fn run_as(done: &str, args: ImportArgs) -> Result<()> {
-    Box::pin(Job::new(args).import(Some(done))).await
+    #[inline(never)]
+    fn start(done: &str, args: ImportArgs) -> Started<'_> {
+        Box::pin(Job::new(args).import(Some(done)))
+    }
+    start(done, args).await
 }
 
 /// The arguments that [`ImportArgs`] cannot hold.
