@@ -15,8 +15,8 @@ jobs:
       matrix:
         command:
           - .ci/run --slow
-          - tests/release/dependencies --advisories
-          - tests/release/semver
+          - tests/build/release/dependencies --advisories
+          - tests/build/release/semver
     uses: ./.github/workflows/run.yml
     with:
       command: ${{ matrix.command }}

@@ -50,7 +50,7 @@ const MAX_QUERIES: u32 = 400;
 /// The same for expressions and queries together.
 const MAX_LEVELS: u32 = 4_000;
 
-/// The memory to compile one term, as `tests/accounting` measures it. Copies and triggers consist mostly of queries and
+/// The memory to compile one term, as `tests/faults/accounting` measures it. Copies and triggers consist mostly of queries and
 /// statements, which count as many terms.
 const WRITTEN_TERM_BYTES: u64 = 900;
 const COPIED_TERM_BYTES: u64 = 256;

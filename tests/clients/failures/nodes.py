@@ -8,7 +8,7 @@ import subprocess
 import time
 from pathlib import Path
 
-CLUSTER = Path(__file__).parent.parent / "cluster"
+CLUSTER = Path(__file__).parents[2] / "harness/cluster"
 VOTERS, STANDBY = (1, 2, 3), 4
 # No transaction ends because it is idle, so only the failure under test can release a lock.
 OPTIONS = ["--busy-timeout-ms", "1000", "--max-transaction-mib", "1", "--idle-writer-ms", "600000",

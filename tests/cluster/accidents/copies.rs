@@ -151,7 +151,7 @@ async fn an_outdated_copy_does_not_replace_a_node_that_is_down() {
 }
 
 /// Moves a stopped node to a new address and directory, as if to another machine. The result reserves the old port.
-async fn relocate(site: &mut Site, id: u64) -> ferrolite_processes::Node {
+async fn relocate(site: &mut Site, id: u64) -> ferrolite_harness::Node {
     let mut moved = site.cluster.make(id);
     let mut node = site.cluster.node(id);
     moved.directory = node.directory.with_added_extension("moved");

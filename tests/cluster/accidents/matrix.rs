@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use ferrolite_client::{Role, params};
-use ferrolite_processes::{Result, eventually};
+use ferrolite_harness::{Result, eventually};
 use tokio::time::timeout;
 
 use super::damage::{EVERYTHING, Image, Part};

@@ -6,7 +6,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use ferrolite_client::{Client, Staleness, params};
-use ferrolite_processes::{Result, eventually};
+use ferrolite_harness::{Result, eventually};
 
 use crate::harness::{Cluster, files, finished, program, text};
 

@@ -14,13 +14,13 @@ const LAST_LINES: usize = 60;
 /// A cluster of processes. Dropping it kills them and removes their files.
 #[derive(Debug)]
 pub struct Cluster {
-    inner: ferrolite_processes::Cluster,
+    inner: ferrolite_harness::Cluster,
     options: Vec<String>,
     root: TempDir,
 }
 
 impl Deref for Cluster {
-    type Target = ferrolite_processes::Cluster;
+    type Target = ferrolite_harness::Cluster;
 
     fn deref(&self) -> &Self::Target {
         &self.inner
@@ -44,7 +44,7 @@ impl Cluster {
     pub async fn with_options(count: u64, options: &[&str]) -> Self {
         let clients = Client::builder().retry_deadline(super::WAIT_TIMEOUT);
         let mut cluster = Self {
-            inner: ferrolite_processes::Cluster::new(clients),
+            inner: ferrolite_harness::Cluster::new(clients),
             options: options.iter().map(|&option| option.to_owned()).collect(),
             root: tempfile::Builder::new()
                 .prefix("ferrolite-cluster-")
@@ -63,9 +63,9 @@ impl Cluster {
     }
 
     /// Creates a node with this cluster's options, without adding it.
-    pub fn make(&self, id: u64) -> ferrolite_processes::Node {
+    pub fn make(&self, id: u64) -> ferrolite_harness::Node {
         let root = self.root.path();
-        let mut node = ferrolite_processes::Node::on_loopback(id, root, ferrolite()).unwrap();
+        let mut node = ferrolite_harness::Node::on_loopback(id, root, ferrolite()).unwrap();
         node.arguments.clone_from(&self.options);
         // Ctrl-C then also stops the nodes.
         node.has_own_process_group = false;

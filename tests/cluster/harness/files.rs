@@ -104,7 +104,7 @@ pub fn assert_sound(path: &Path) {
 
 /// Checks that two database files are the same, page for page.
 pub fn assert_same(one: &Path, other: &Path) {
-    ferrolite_processes::files::same_pages(one, other).unwrap();
+    ferrolite_harness::files::same_pages(one, other).unwrap();
 }
 
 /// Gives the directory the files of version 0.2.0, so that its next start trusts the databases as they are.

@@ -1,6 +1,6 @@
 //! The test harness.
 //!
-//! - [`Cluster`] and [`Node`] wrap the types of `ferrolite-processes` and panic on errors.
+//! - [`Cluster`] and [`Node`] wrap the types of `ferrolite-harness` and panic on errors.
 //! - [`Load`] runs writers and records their outcomes.
 //! - [`Register`] checks that reads of a counter are linearizable.
 //! - [`files`] reads database files without a node.
@@ -15,7 +15,7 @@ pub mod raw;
 mod register;
 
 pub use cluster::Cluster;
-pub use ferrolite_processes::WAIT_TIMEOUT;
+pub use ferrolite_harness::WAIT_TIMEOUT;
 pub use http::{exchange, execute_over_websocket};
 pub use load::{Load, Tally};
 pub use node::{Node, ferrolite, finished, program, text};
@@ -27,6 +27,6 @@ pub use register::Register;
 /// # Panics
 /// Panics after [`WAIT_TIMEOUT`].
 pub async fn eventually<T>(what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
-    let found = ferrolite_processes::eventually(what, async || Ok(poll().await));
+    let found = ferrolite_harness::eventually(what, async || Ok(poll().await));
     found.await.unwrap()
 }

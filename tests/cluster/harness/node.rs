@@ -4,7 +4,7 @@ use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Output, Stdio};
 
-use ferrolite_processes::Program;
+use ferrolite_harness::Program;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// The environment variable with a wrapper command for the program, such as an emulator for cross-compiled tests.
@@ -53,10 +53,10 @@ pub fn text(bytes: &[u8]) -> String {
 
 /// A node of a [`Cluster`](super::Cluster).
 #[derive(Debug)]
-pub struct Node<'a>(pub(super) &'a mut ferrolite_processes::Node);
+pub struct Node<'a>(pub(super) &'a mut ferrolite_harness::Node);
 
 impl Deref for Node<'_> {
-    type Target = ferrolite_processes::Node;
+    type Target = ferrolite_harness::Node;
 
     fn deref(&self) -> &Self::Target {
         self.0

@@ -73,7 +73,7 @@ async fn behind_proxies() -> (Cluster, Vec<Arc<Proxy>>) {
         let (proxy, address) = Proxy::start(node.address.clone()).await;
         let listen = std::mem::replace(&mut node.address, address);
         node.arguments.extend(["--listen".to_owned(), listen]);
-        ferrolite_processes::Cluster::start(&mut cluster, node)
+        ferrolite_harness::Cluster::start(&mut cluster, node)
             .await
             .unwrap();
         proxies.push(proxy);

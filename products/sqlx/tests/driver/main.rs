@@ -12,7 +12,7 @@ mod failover;
 mod migrations;
 mod queries;
 
-use ferrolite_processes::{Cluster, Node, Program};
+use ferrolite_harness::{Cluster, Node, Program};
 use sqlx::ferrolite::client::Builder;
 use sqlx::ferrolite::{FerroliteConnectOptions, FerrolitePoolOptions};
 use sqlx::{ConnectOptions, Executor, FerroliteConnection, FerrolitePool};

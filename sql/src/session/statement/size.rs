@@ -1,7 +1,7 @@
 //! An estimate of the memory that a prepared statement keeps between its runs.
 //!
 //! The engine does not report it. The constants are fitted to the growth of a process that prepares thousands of statements
-//! of one form; `tests/limits` repeats that comparison.
+//! of one form; `tests/faults/limits` repeats that comparison.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -358,7 +358,7 @@ fn random_scripts_in_a_large_database() {
     }
 }
 
-/// The tables are larger than the engine's cache for them, which a rollback enlarges. `tests/limits/run` measures the time.
+/// The tables are larger than the engine's cache for them, which a rollback enlarges. `tests/faults/limits/run` measures the time.
 #[test]
 fn temporary_and_private_tables_are_rolled_back() {
     for schema in ["temp", "private"] {
