@@ -172,13 +172,23 @@ impl Inner {
         caller: Caller,
         reset: Arc<AtomicBool>,
     ) -> Boxed<'_, ()> {
-        Box::pin(self.run(received, stream, caller, reset))
+        // The compiler proves that the future is `Send` for a type parameter, but not for a trait object.
+        fn start(
+            server: &Inner,
+            received: Bytes,
+            stream: impl Stream + 'static,
+            caller: Caller,
+            reset: Arc<AtomicBool>,
+        ) -> Boxed<'_, ()> {
+            Box::pin(server.run(received, stream, caller, reset))
+        }
+        start(self, received, stream, caller, reset)
     }
 
     async fn run(
         &self,
         received: Bytes,
-        stream: Box<dyn Stream>,
+        stream: impl Stream + 'static,
         caller: Caller,
         reset: Arc<AtomicBool>,
     ) {

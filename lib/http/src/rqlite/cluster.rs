@@ -7,7 +7,7 @@ use hyper::{Response, StatusCode};
 use serde_json::{Map, Value, json};
 
 use super::{API_VERSION, DEFAULT_TIMEOUT, timestamps};
-use crate::access::{Credentials, Rights};
+use crate::access::Rights;
 use crate::body::Body;
 use crate::members::{self, Member};
 use crate::node::{Leader, Role, Status};

@@ -71,7 +71,7 @@ pub async fn run(args: ImportArgs) -> Result<()> {
 pub async fn run_as(done: &str, args: ImportArgs) -> Result<()> {
     #[inline(never)]
     fn start(done: &str, args: ImportArgs) -> Started<'_> {
-        Box::pin(Job::new(args).import(Some(done)))
+        Box::pin(async { Job::new(args).import(Some(done)).await })
     }
     start(done, args).await
 }

@@ -145,7 +145,8 @@ impl Upgrade {
             log::debug!(close:%; "closing a WebSocket");
             outbox.close(close);
             // Errors from here on mean that the client is gone.
-            let _ = tokio::join!(dispatcher.abort(), timeout(CLOSE_TIMEOUT, writing));
+            let flushing = async { timeout(CLOSE_TIMEOUT, writing).await.is_ok() };
+            tokio::join!(dispatcher.abort(), flushing);
         }
         let _ = timeout(CLOSE_TIMEOUT, transport::linger(reader, writer)).await;
     }
