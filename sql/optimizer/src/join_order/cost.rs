@@ -201,12 +201,21 @@ impl<'j> Plan<'j> {
         let mut inner = self.steps.iter().filter(|step| !step.source.is_left);
         let starts_with_search = self.steps.first().is_some_and(|step| !step.by.is_empty());
         !starts_with_search
-            && !self.steps.windows(2).enumerate().any(|(nth, pair)| {
-                // A hash join needs a term with the previous table.
-                matches!(pair, [previous, step] if !step.source.terms.iter().any(|it| it.is_join() && it.needs == previous.source.bit))
-                    && self.later_terms(nth + 1).next().is_some()
-            })
+            && !(1..self.steps.len()).any(|nth| self.would_be_scanned(nth))
             && inner.any(|it| it.source.is_table() && it.built > 0.0 && !it.source.has_statistics())
+    }
+
+    /// A hash join needs an equality with the previous table, and an automatic index is useless with [later terms](Self::later_terms).
+    fn would_be_scanned(&self, nth: usize) -> bool {
+        let Some([previous, step]) = self.steps.get(nth - 1..=nth) else {
+            return false;
+        };
+        let mut joins = step
+            .source
+            .terms
+            .iter()
+            .filter(|it| it.is_join() && !it.is_implied);
+        !joins.any(|it| it.needs == previous.source.bit) && self.later_terms(nth).next().is_some()
     }
 
     /// Returns the equalities with later sources, if a step needs an automatic index. The engine would make them part of the key.
@@ -216,10 +225,15 @@ impl<'j> Plan<'j> {
             .iter()
             .take(nth)
             .fold(0, |all, it| all | it.source.bit);
-        let step = self
-            .steps
-            .get(nth)
-            .filter(|it| it.source.is_table() && it.built > 0.0);
+        let step = self.steps.get(nth).filter(|it| {
+            it.source.is_table()
+                && it.by.is_empty()
+                && it
+                    .source
+                    .terms
+                    .iter()
+                    .any(|it| it.is_join() && it.needs & !before == 0)
+        });
         let terms = step.into_iter().flat_map(|it| &it.source.terms);
         terms.filter(move |it| it.is_join() && it.needs & !before != 0)
     }
