@@ -1,5 +1,6 @@
 //! Development commands. The crate has no dependencies, so it builds in a few seconds.
 
+mod ci;
 mod quick;
 mod repository;
 mod tidy;
@@ -20,14 +21,13 @@ type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 fn run(arguments: &[String]) -> Result {
     let repository = Repository::open();
-    let ci = repository.path(".ci/run");
     let Some((command, rest)) = arguments.split_first() else {
         return Err(USAGE.into());
     };
     match (command.as_str(), rest) {
         ("quick", crates) => quick::run(&repository, crates),
-        ("ci", steps) => repository::run(repository.command(ci).args(steps)),
-        ("list", []) => repository::run(repository.command(ci).arg("--list")),
+        ("ci", steps) => ci::run(&repository, steps),
+        ("list", []) => ci::list(),
         ("tidy", []) => tidy::run(&repository),
         ("help" | "-h" | "--help", []) => {
             println!("{USAGE}");
