@@ -1,4 +1,4 @@
-//! The README's commands, CI and the tests of single crates share one build of the engine and the SQL layer.
+//! The README's commands, CI and the tests of single crates share one build of the program and its dependencies.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -27,31 +27,48 @@ fn package(line: &str) -> &str {
     line.split('|').next().unwrap()
 }
 
-/// If this fails, add the features that a selection lacks to `tests/build/features/Cargo.toml`.
+/// If this fails, add the features that a selection lacks to `tests/build/features`, or to `node-features` beside it.
 #[test]
-fn every_selection_gives_the_sql_layer_the_same_features() {
-    let layer = tree(&[
+fn every_selection_gives_the_program_the_same_features() {
+    let program = tree(&["--edges=normal,build"]);
+    let sql = tree(&[
         "--package=ferrolite-sql",
         "--package=ferrolite-features",
         "--edges=normal,build",
     ]);
-    let packages: BTreeSet<&str> = layer.iter().map(|it| package(it)).collect();
-    assert!(packages.iter().any(|it| it.starts_with("turso_core v")));
-    let in_layer = |arguments: &[&str]| -> BTreeSet<String> {
-        let all = tree(arguments).into_iter();
-        all.filter(|it| packages.contains(package(it))).collect()
-    };
-    let tests = in_layer(&["--workspace"]);
-    for selection in [
-        "--edges=normal,build",
-        "--package=ferrolite-sql",
-        "--package=ferrolite-node",
-        "--package=ferrolite",
+    assert!(sql.iter().any(|it| it.starts_with("turso_core v")));
+    let tests = tree(&["--workspace"]);
+    for (selection, shared) in [
+        ("--edges=normal,build", &program),
+        ("--package=ferrolite-sql", &sql),
+        ("--package=ferrolite-node", &program),
+        ("--package=ferrolite", &program),
     ] {
-        let selected = in_layer(&[selection]);
+        let mut selected = tree(&[selection]);
+        selected.retain(|line| shared.iter().any(|it| package(it) == package(line)));
         let different: Vec<_> = selected.difference(&tests).collect();
         let expected = |line: &str| tests.iter().find(|it| package(it) == package(line));
         let different: Vec<_> = different.iter().map(|it| (it, expected(it))).collect();
         assert!(different.is_empty(), "{selection}: {different:#?}");
+    }
+}
+
+/// An optimized crate would call that crate's instances of generic functions, such as `min`, instead of inlining its own.
+#[test]
+fn the_sql_layer_has_no_unoptimized_dependency() {
+    let manifest = include_str!("../../../../Cargo.toml").lines();
+    let unoptimized: Vec<_> = manifest
+        .filter_map(|line| line.strip_suffix(" = { opt-level = 0 }"))
+        .collect();
+    assert!(!unoptimized.is_empty());
+    for line in tree(&[
+        "--package=ferrolite-sql",
+        "--package=ferrolite-features",
+        "--edges=normal,no-proc-macro",
+    ]) {
+        assert!(
+            !unoptimized.contains(&line.split(' ').next().unwrap()),
+            "{line}"
+        );
     }
 }
