@@ -1,16 +1,12 @@
-"""What the programs of this folder have in common: server processes, and the client protocol as far as measurements need it.
-
-They speak the protocol themselves, so that no client's start-up or retry pause is part of a figure.
-"""
+"""dqlite's protocol, and measurements that use it. No client's start-up or retry pause is thus part of a figure."""
 
 import os
 import platform
-import signal
 import socket
 import struct
-import subprocess
-import sys
 import time
+
+from harness import Node, free_addresses  # For the scripts that import only this module.
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 PATIENCE_S = 30.0
@@ -95,51 +91,6 @@ class Connection:
     def execute(self, statement, number):
         # One parameter: a count, its type (1: integer), padding to a word, the value.
         self.call(EXEC, struct.pack("<IIBB6xq", 0, statement, 1, 1, number))
-
-
-class Node:
-    """A server process."""
-
-    def __init__(self, program, number, directory, address):
-        self.program, self.number, self.directory, self.address = program, number, directory, address
-        self.process = None
-
-    def start(self, *more):
-        self.process = subprocess.Popen(
-            [self.program, "serve", "--id", str(self.number), "--address", self.address,
-             "--data-dir", self.directory, *more],
-            stdout=subprocess.PIPE, stderr=sys.stderr, text=True, env={**os.environ, "FERROLITE_LOG": "error"})
-        if not self.process.stdout.readline().startswith("ready:"):
-            raise SystemExit(f"node {self.number} did not become ready on {self.address}")
-
-    def kill(self):
-        self.process.send_signal(signal.SIGKILL)
-        self.process.wait()
-        self.process.stdout.close()
-
-    def resident_mib(self):
-        with open(f"/proc/{self.process.pid}/status", encoding="ascii") as status:
-            for line in status:
-                if line.startswith("VmRSS:"):
-                    return int(line.split()[1]) / 1024
-        raise SystemExit(f"node {self.number} has ended")
-
-    def waits(self):
-        """How often its threads have waited for something so far."""
-        waits = 0
-        for task in os.listdir(f"/proc/{self.process.pid}/task"):
-            with open(f"/proc/{self.process.pid}/task/{task}/status", encoding="ascii") as status:
-                waits += sum(int(line.split()[1]) for line in status if line.startswith("voluntary_ctxt_switches:"))
-        return waits
-
-
-def free_addresses(count):
-    """Addresses that nobody listens on; all are held at the same time, so that no two are the same."""
-    held = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    addresses = [f"127.0.0.1:{server.getsockname()[1]}" for server in held]
-    for server in held:
-        server.close()
-    return addresses
 
 
 def until(what, attempt):

@@ -1,33 +1,26 @@
 """Processes, proxies and waits for the tests."""
 
 import contextlib
-import re
+import os
 import socket
 import subprocess
 import sys
 import textwrap
 import threading
-import time
 
 import ferrolite
 
+sys.path.append(os.path.abspath(f"{__file__}/../../../../tests/harness"))
+import harness
+
+free_addresses = harness.free_addresses
 TIMEOUT = 60
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
 
 
 def until(condition):
     """Polls until the condition returns something true, and returns that."""
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := condition()):
-        assert time.monotonic() < deadline, "the condition never became true"
-        time.sleep(0.01)
-    return result
-
-
-def free_addresses(count):
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{it.getsockname()[1]}" for it in sockets]
+    return harness.wait_for("the condition", condition, timeout_s=TIMEOUT, interval_s=0.01)
 
 
 def one(connection, sql, parameters=()):
@@ -66,9 +59,9 @@ class Cluster(contextlib.ExitStack):
         self.processes, addresses = {}, []
         for id in (1, 2, 3):
             membership = f"--join={addresses[0]}" if addresses else "--bootstrap"
-            options = [f"--id={id}", "--address=127.0.0.1:0", f"--data-dir={directory}/{id}", "--log-level=error"]
-            self.processes[id] = self.enter_context(started(program("serve", membership, *options)))
-            addresses.append(re.search(r"127\.0\.0\.1:\d+", self.processes[id].stdout.readline())[0])
+            self.processes[id] = node = self.enter_context(harness.Node(program(), id, f"{directory}/{id}"))
+            node.start(membership)
+            addresses.append(node.address)
         self.servers = ",".join(addresses)
         self.url = f"ferrolite://{self.servers}/app"
         self.observer = self.connect()

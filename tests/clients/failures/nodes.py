@@ -2,11 +2,12 @@
 
 import http.client
 import json
-import os
-import signal
 import subprocess
-import time
+import sys
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
+import harness
 
 CLUSTER = Path(__file__).parents[2] / "harness/cluster"
 VOTERS, STANDBY = (1, 2, 3), 4
@@ -21,22 +22,7 @@ def cluster(*words):
 
 
 def wait_for(what, condition, interval=0.05):
-    """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + DEADLINE_SECONDS
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"timed out waiting for {what}")
-        time.sleep(interval)
-    return result
-
-
-def is_stopped(pid):
-    try:
-        # The state follows the parenthesized name.
-        return all(stat.read_text().rpartition(") ")[2][0] in "TZ" for stat in Path(f"/proc/{pid}/task").glob("*/stat"))
-    except (FileNotFoundError, ProcessLookupError):
-        # A thread has just exited.
-        return False
+    return harness.wait_for(what, condition, timeout_s=DEADLINE_SECONDS, interval_s=interval)
 
 
 class Nodes:
@@ -67,14 +53,10 @@ class Nodes:
         cluster("kill", node)
 
     def pause(self, *nodes):
-        """Returns when the nodes have stopped. On a busy machine, their threads keep running for a while after the signal."""
-        for node in nodes:
-            os.kill(self.pids[node], signal.SIGSTOP)
-        wait_for("the nodes to stop", lambda: all(is_stopped(self.pids[node]) for node in nodes), interval=0.002)
+        harness.pause(*map(self.pids.get, nodes))
 
     def resume(self, *nodes):
-        for node in nodes:
-            os.kill(self.pids[node], signal.SIGCONT)
+        harness.resume(*map(self.pids.get, nodes))
 
     def request(self, node, path, body=None):
         """Returns the status and the body of the response."""

@@ -92,11 +92,11 @@ for (const round of ["its only seed", "the next leader"]) {
   });
 }
 await check("at most one error when the leader hangs", async () => {
-  const pid = Number(await control("pid", await control("id", await leaderAt(address))));
+  const id = await control("id", await leaderAt(address));
   try {
-    return await under(async () => process.kill(pid, "SIGSTOP"), 1);
+    return await under(() => control("pause", id), 1);
   } finally {
-    process.kill(pid, "SIGCONT");
+    await control("resume", id);
   }
 });
 await check("no error when leadership is transferred", () =>

@@ -13,8 +13,10 @@ import ssl
 import subprocess
 import sys
 import threading
-import time
 import urllib.parse
+
+sys.path.append(os.path.abspath(f"{__file__}/../../../harness"))
+import harness
 
 ROOT = os.path.abspath(os.path.join(__file__, "../../../.."))
 CACHE = os.path.abspath(os.environ.get("FERROLITE_CACHE") or os.path.join(ROOT, "target", "clients"))
@@ -30,14 +32,7 @@ class Unavailable(Exception):
 
 
 def until(what, look):
-    """What `look` finds, once it finds something."""
-    end = time.monotonic() + PATIENCE
-    while time.monotonic() < end:
-        found = look()
-        if found:
-            return found
-        time.sleep(0.05)
-    raise TimeoutError(f"{what} does not come about")
+    return harness.wait_for(what, look, timeout_s=PATIENCE)
 
 
 def install(name, what, program, *ways):
@@ -60,11 +55,7 @@ def install(name, what, program, *ways):
 
 
 def free_ports(count):
-    held = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [server.getsockname()[1] for server in held]
-    for server in held:
-        server.close()
-    return ports
+    return [int(address.split(":")[1]) for address in harness.free_addresses(count)]
 
 
 class Store:

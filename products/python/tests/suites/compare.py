@@ -11,12 +11,14 @@ import contextlib
 import importlib.metadata
 import json
 import os
-import re
 import subprocess
 import sys
 import tarfile
 import tempfile
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[4] / "tests/harness"))
+import harness
 
 HERE = Path(__file__).resolve().parent
 CACHE = Path(os.environ["FERROLITE_CACHE"]).resolve() / "python-suites"
@@ -66,12 +68,9 @@ def command(suite, is_control, parts):
 @contextlib.contextmanager
 def server(directory):
     """Runs a node in another process, and yields its URL."""
-    serve = [sys.executable, "-m", "ferrolite", "serve", "--address=127.0.0.1:0", f"--data-dir={directory}/node"]
-    with subprocess.Popen([*serve, "--log-level=error"], stdout=subprocess.PIPE, text=True) as node:
-        try:
-            yield "ferrolite://" + re.search(r"127\.0\.0\.1:\d+", node.stdout.readline())[0]
-        finally:
-            node.terminate()
+    with harness.Node([sys.executable, "-m", "ferrolite"], 1, f"{directory}/node") as node:
+        node.start("--bootstrap")
+        yield f"ferrolite://{node.address}"
 
 
 def run(suite, is_control, parts):
