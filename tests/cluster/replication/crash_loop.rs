@@ -2,16 +2,15 @@
 
 use crate::harness::{Cluster, Load, files};
 
-const ROUNDS: u64 = 200;
-
-/// The only node of a cluster is killed under load 200 times, after a different amount of work each time. Every
+/// The only node of a cluster is killed under load many times, after a different amount of work each time. Every
 /// acknowledged row exists exactly once at the end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_survive_two_hundred_crashes() {
+async fn rows_survive_repeated_crashes() {
     // Checkpoints are frequent, so that some crashes happen during one.
     let mut cluster = Cluster::with_options(1, &["--log-mib", "1"]).await;
     let load = Load::start(&cluster.builder(), 0, 4).await;
-    for round in 0..ROUNDS {
+    let rounds = std::env::var_os("FERROLITE_FULL_TESTS").map_or(20, |_| 200);
+    for round in 0..rounds {
         // The amount ranges from almost nothing to several checkpoints.
         load.proceed(1 + round * 37 % 101).await;
         cluster.node(1).kill();

@@ -22,7 +22,8 @@ use ferrolite_sim::{Load, Plan, Report, RunOptions, capture_panics, run};
 fn seed_count() -> u64 {
     match std::env::var("FERROLITE_SIM_SEEDS") {
         Ok(text) => text.parse().expect("a number of seeds"),
-        Err(_) => 100,
+        Err(_) if std::env::var_os("FERROLITE_FULL_TESTS").is_some() => 100,
+        Err(_) => 15,
     }
 }
 
