@@ -29,7 +29,7 @@ const HIDDEN: &str = "(hidden)";
 #[serde(default)]
 #[non_exhaustive]
 pub struct AttachedActivity {
-    /// See [`Node::statements`].
+    /// See [`crate::Node::statements`].
     pub statements: Vec<(StatementStats, Vec<String>)>,
     /// See [`Report::transactions`](super::Report::transactions).
     pub transactions: Vec<(Transaction, Vec<String>)>,
