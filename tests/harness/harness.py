@@ -60,7 +60,7 @@ def pause(*pids):
 
     for pid in pids:
         os.kill(pid, signal.SIGSTOP)
-    wait_for("the processes to stop", have_stopped, interval_s=SHORT_INTERVAL_S, ignore=(FileNotFoundError, ProcessLookupError))
+    wait_for("the processes to stop", have_stopped, timeout_s=90, interval_s=SHORT_INTERVAL_S, ignore=(FileNotFoundError, ProcessLookupError))
 
 
 def resume(*pids):
@@ -73,6 +73,8 @@ class Node:
 
     `program` is a path, or a list that begins with a wrapper such as `prlimit`. The output goes to NUMBER.out and NUMBER.log
     in the directory `logs`. Without one, the node logs only errors, to standard error."""
+
+    ready_timeout_s = TIMEOUT_S
 
     def __init__(self, program, number, directory, address=None, logs=None, environment=None):
         self.program, self.number, self.directory = program, number, directory
@@ -119,7 +121,7 @@ class Node:
             with socket.create_connection(self.address.rsplit(":", 1)):
                 return True
 
-        wait_for(f"node {self.number} on {self.address}", is_ready, interval_s=SHORT_INTERVAL_S, ignore=(ConnectionError,))
+        wait_for(f"node {self.number} on {self.address}", is_ready, timeout_s=self.ready_timeout_s, interval_s=SHORT_INTERVAL_S, ignore=(ConnectionError,))
 
     def logged(self):
         return self.log.read_text(errors="replace") if self.log and self.log.exists() else ""
