@@ -102,11 +102,13 @@ fn is_explain(statement: &serde_json::Value) -> bool {
 
 #[test]
 fn generated_statements() {
-    check((0..8).map(|seed| {
-        let mut generator = Typed::rich(Rng::with_seed(seed));
-        let statements = (0..40).flat_map(|_| generator.next_step().statements);
-        // Parameters remain NULL.
-        let script = statements.map(|it| (it.sql, it.ordered));
-        (format!("seed {seed}"), script.collect())
-    }));
+    check(
+        (0..std::env::var_os("FERROLITE_FULL_TESTS").map_or(3, |_| 8)).map(|seed| {
+            let mut generator = Typed::rich(Rng::with_seed(seed));
+            let statements = (0..40).flat_map(|_| generator.next_step().statements);
+            // Parameters remain NULL.
+            let script = statements.map(|it| (it.sql, it.ordered));
+            (format!("seed {seed}"), script.collect())
+        }),
+    );
 }

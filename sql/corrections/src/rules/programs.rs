@@ -24,7 +24,7 @@ use crate::workarounds::generated_columns::{
 };
 use crate::workarounds::queries::{
     compound_limit_counter, recursive_cte_cursor, right_join_cursors, right_join_exits,
-    shared_hash_table,
+    shared_hash_table, volatile_cte,
 };
 use crate::workarounds::{ephemeral_counts, in_subquery_nulls, table_from_query, triggers};
 
@@ -62,6 +62,12 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.right_join && it.any(right_join_exits::has_right_join),
         apply: |it| it.correct(right_join_cursors::edit),
+    },
+    Rule {
+        name: "volatile_cte",
+        kind: Workaround,
+        applies: |it| it.features.ephemeral && it.any(volatile_cte::has_copies),
+        apply: |it| it.correct(volatile_cte::edit),
     },
     // These two precede the rules that move instructions: they recognize the parts of an INSERT by their addresses.
     Rule {

@@ -9,7 +9,10 @@
 //! In these positions the engine does not see an enclosing WITH. By the time this rule runs, the
 //! optimizer has inlined most common table expressions.
 
+use std::collections::HashSet;
+
 use ferrolite_sql_syntax::ast::from_clause;
+use ferrolite_sql_syntax::ast::properties::ExprProperties;
 use ferrolite_sql_syntax::ast::scope::{Bindings, Scope};
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
@@ -17,8 +20,27 @@ use turso_parser::ast::{
     CommonTableExpr, Expr, FromClause, JoinConstraint, Select, SelectTable, Stmt, Update, With,
 };
 
+use super::queries::volatile_cte;
+
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    let mut rule = CteScope::default();
+    let dry_run = traverse(stmt, scope, Some(HashSet::new()))?;
+    if let Some(names) = dry_run.volatile.filter(|it| !it.is_empty()) {
+        volatile_cte::mark(stmt, scope, names)?;
+    }
+    if dry_run.times > 0 {
+        traverse(stmt, scope, None)?;
+    }
+    Ok(())
+}
+
+fn traverse(
+    stmt: &mut Stmt,
+    scope: &Scope<'_>,
+    volatile: Option<HashSet<String>>,
+) -> Result<CopyCtes> {
+    let mut rule = CteScope {
+        copier: CopyCtes { times: 0, volatile },
+    };
     if let Stmt::Update(Update {
         with: Some(with),
         from: Some(from),
@@ -29,7 +51,8 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         scope.declare_copies(with);
         rule.joins(from, &scope)?;
     }
-    visit::statement(stmt, scope, &mut rule)
+    visit::statement(stmt, scope, &mut rule)?;
+    Ok(rule.copier)
 }
 
 /// The maximum number of subqueries that get copies in one statement. A recursive table that refers to itself in such a
@@ -37,7 +60,6 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
 const MAX_COPIES: usize = 64;
 
 /// Finds the positions in which the engine does not see an enclosing WITH.
-#[derive(Default)]
 struct CteScope {
     copier: CopyCtes,
 }
@@ -104,6 +126,8 @@ impl CteScope {
 pub(super) struct CopyCtes {
     /// The number of subqueries that have received copies.
     times: usize,
+    /// If present, nothing is copied. It receives the names of the tables that would be, and may be nondeterministic.
+    volatile: Option<HashSet<String>>,
 }
 
 impl Visitor for CopyCtes {
@@ -154,6 +178,14 @@ impl CopyCtes {
         }
         self.times += 1;
         brought.reverse();
+        if let Some(names) = &mut self.volatile {
+            let mut is_volatile = false;
+            for table in &mut brought {
+                is_volatile |= ExprProperties::inside(&mut table.select, scope.schema)?.volatile;
+                names.extend(is_volatile.then(|| table.tbl_name.as_str().to_ascii_lowercase()));
+            }
+            return Ok(());
+        }
         let with = query.with.get_or_insert_with(|| With {
             recursive,
             ctes: Vec::new(),

@@ -23,3 +23,4 @@ pub(crate) mod shared_hash_table;
 pub(crate) mod subquery_affinity;
 pub(crate) mod union_all_limit;
 pub(crate) mod update_derived_table;
+pub(crate) mod volatile_cte;

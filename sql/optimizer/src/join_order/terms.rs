@@ -155,6 +155,12 @@ fn is_likelihood(function: &str) -> bool {
     names.any(|name| name.eq_ignore_ascii_case(function))
 }
 
+/// Whether a value suggests a column with few values: a flag, or one letter such as `'Y'`.
+fn is_code(value: &Expr) -> bool {
+    is_flag(value)
+        || matches!(value, Expr::Literal(Literal::String(quoted)) if quoted.len() == "'Y'".len())
+}
+
 /// Estimates the share of rows that meet a condition for which no index is used.
 pub(super) fn selectivity(condition: &Expr) -> f64 {
     match condition {
@@ -163,7 +169,7 @@ pub(super) fn selectivity(condition: &Expr) -> f64 {
         Expr::Binary(left, Operator::Or, right) => {
             1.0 - (1.0 - selectivity(left)) * (1.0 - selectivity(right))
         }
-        Expr::Binary(left, Operator::Equals, right) if is_flag(left) || is_flag(right) => {
+        Expr::Binary(left, Operator::Equals, right) if is_code(left) || is_code(right) => {
             SOME_VALUES
         }
         Expr::Binary(_, Operator::Equals, _) => ONE_VALUE,

@@ -3,10 +3,10 @@
 use std::cell::{Cell, OnceCell};
 
 use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_syntax::ast::properties::{self};
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::Result;
-use turso_parser::ast::{CommonTableExpr, Materialized, Name, Select, With};
+use turso_parser::ast::{CommonTableExpr, Materialized, Name, QualifiedName, Select, With};
 
 use super::{ColumnNaming, Names, RenamingScope, ambiguous};
 
@@ -18,6 +18,8 @@ pub(super) struct Definition {
     pub(super) text: CommonTableExpr,
     /// Its new name, if it is not inlined.
     pub(super) kept: Option<Name>,
+    /// It, or a table that it may read, is nondeterministic.
+    is_volatile: bool,
     columns: OnceCell<Vec<String>>,
     /// It is being processed; reaching it again indicates a cycle.
     is_open: Cell<bool>,
@@ -40,9 +42,16 @@ impl Names<'_> {
             return Ok(());
         };
         let mut inside = Vec::with_capacity(ctes.len());
+        let mut is_volatile = false;
         for text in &mut ctes {
+            is_volatile |= ExprProperties::inside(&mut text.select, self.schema)?.volatile;
             inside.push(TableReferences::within(&mut text.select, self.schema)?);
         }
+        // An outer WITH has not counted the copies of these tables.
+        let reads_volatile = inside.iter().flat_map(TableReferences::names).any(|name| {
+            let outer = frame.cte(&QualifiedName::single(Name::exact(name.to_owned())));
+            outer.is_some_and(|(definition, _)| definition.is_volatile)
+        });
         // A table that another one refers to is used as often as that one is built.
         let mut built = vec![1; ctes.len()];
         let mut used = Vec::new();
@@ -59,7 +68,8 @@ impl Names<'_> {
             }
             let stays = is_recursive
                 || text.materialized == Materialized::Yes
-                || uses > 1 && !properties::is_plain(&mut text.select, self.schema)?;
+                || uses > 1
+                    && (reads_volatile || !properties::is_plain(&mut text.select, self.schema)?);
             if let Some(built) = built.get_mut(at)
                 && !stays
             {
@@ -76,6 +86,7 @@ impl Names<'_> {
             used.push(Definition {
                 text: text.clone(),
                 kept,
+                is_volatile: is_volatile || reads_volatile,
                 columns: OnceCell::new(),
                 is_open: Cell::new(false),
             });

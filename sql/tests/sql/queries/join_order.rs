@@ -257,3 +257,16 @@ INSERT INTO stock SELECT value % 100, value, value FROM generate_series(1, 1000)
         ],
     );
 }
+
+#[test]
+fn a_column_that_equals_one_letter_has_few_values() {
+    check_after(
+        &[&format!(
+            "{SCHEMA}\nALTER TABLE reader ADD active TEXT DEFAULT 'Y'"
+        )],
+        FEW,
+        &[
+            "SELECT b.id FROM reader r JOIN town t ON t.id = r.town JOIN book b ON b.owner = r.id WHERE r.active = 'Y' AND t.name = 't7'",
+        ],
+    );
+}

@@ -222,6 +222,19 @@ fn sorted_rows(session: &mut Session, sql: &str) -> Result<String, String> {
     Ok(rows.join(" "))
 }
 
+/// Runs a query in a trigger, whose commands are rewritten before any program exists.
+fn rows_in_trigger(session: &mut Session, sql: &str) -> Result<String, String> {
+    let script = format!(
+        "BEGIN; CREATE TABLE result AS {sql} LIMIT 0; CREATE VIEW call AS SELECT 1;
+        CREATE TRIGGER fill INSTEAD OF INSERT ON call BEGIN INSERT INTO result {sql}; END;"
+    );
+    assert!(run_all(session, &script, false).1, "{script}");
+    let rows = sorted_rows(session, "INSERT INTO call VALUES (1)")
+        .and_then(|_| sorted_rows(session, "SELECT * FROM result"));
+    run(session, "ROLLBACK").unwrap();
+    rows
+}
+
 #[test]
 fn a_result_does_not_depend_on_its_plan() {
     let seeds: Vec<u64> = match std::env::var("FERROLITE_JOIN_SEEDS") {
@@ -230,7 +243,9 @@ fn a_result_does_not_depend_on_its_plan() {
             (first.parse().unwrap()..end.parse().unwrap()).collect()
         }
         // The last ones have rare plans that were wrong or refused.
-        Err(_) => (0..6).chain([1136, 1148, 2056]).collect(),
+        Err(_) => (0..std::env::var_os("FERROLITE_FULL_TESTS").map_or(1, |_| 6))
+            .chain([1136, 1148, 2056])
+            .collect(),
     };
     let (mut queries, mut with_rows, mut different, mut failed) = (0, 0, 0, 0);
     for seed in seeds {
@@ -246,10 +261,13 @@ fn a_result_does_not_depend_on_its_plan() {
             assert!(run_all(&mut database.2, &format!("{tables}{setup}"), false).1);
             database
         });
-        for _ in 0..QUERIES {
+        for nth in 0..QUERIES {
             let [written, reordered] = generator.query();
             let forms = [&written, &written, &reordered];
-            let results = [0, 1, 2].map(|n| sorted_rows(&mut databases[n].2, forms[n]));
+            let mut results = [0, 1, 2]
+                .map(|n| sorted_rows(&mut databases[n].2, forms[n]))
+                .to_vec();
+            results.push(rows_in_trigger(&mut databases[nth % 3].2, forms[nth % 3]));
             queries += 1;
             with_rows += usize::from(results[0].as_ref().is_ok_and(|it| !it.is_empty()));
             if results.iter().any(Result::is_err) {
@@ -259,10 +277,10 @@ fn a_result_does_not_depend_on_its_plan() {
             } else {
                 continue;
             }
-            for n in 0..3 {
+            for (result, n) in results.iter().zip([0, 1, 2, nth % 3]) {
                 println!(
                     "-- seed {seed}: {:.200}\n{tables}{}\n{};\n",
-                    format!("{:?}", results[n]),
+                    format!("{result:?}"),
                     setups[n],
                     forms[n]
                 );

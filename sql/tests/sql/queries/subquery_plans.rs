@@ -270,3 +270,18 @@ fn a_filtered_in_of_set_does_not_see_the_changes_of_its_statement() {
         UPDATE t SET at = -1, gone = (SELECT count(*) FROM u WHERE u.id = 7 AND u.id > t.id AND u.kind IN (SELECT at FROM t WHERE name > '')) WHERE id < 4 RETURNING gone",
     );
 }
+
+#[test]
+fn a_nondeterministic_table_is_computed_once_through_an_inner_with() {
+    let (_directory, _database, mut session) = open();
+    for query in [
+        "SELECT 1 FROM v WHERE n = (SELECT n FROM v)",
+        "SELECT n FROM v UNION SELECT n FROM v",
+        "SELECT 1 FROM v LEFT JOIN (SELECT 1 AS a) ON n = (SELECT n FROM v) WHERE ifnull(a, 0)",
+    ] {
+        let sql = format!(
+            "WITH w AS (SELECT random() AS n) SELECT count(*) FROM (WITH v AS (SELECT * FROM w) {query})"
+        );
+        assert_eq!(run(&mut session, &sql).unwrap(), "1", "{query}");
+    }
+}

@@ -19,23 +19,26 @@ use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Materialized, Select, Stmt, With};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let mut rule = ReusedCte::default();
     let is_write = !matches!(stmt, Stmt::Select(_));
     if is_write && let Some(mut with) = properties::with_of(stmt).and_then(Option::take) {
         let mut inner = InnerDefinitions::default();
         visit::statement(stmt, scope, &mut inner)?;
         let all = TableReferences::in_statement(stmt, scope.schema)?;
-        mark(&mut with, all, inner, false, scope.schema)?;
+        mark(&mut with, all, inner, &mut rule, scope.schema)?;
         if let Some(place) = properties::with_of(stmt) {
             *place = Some(with);
         }
     }
-    visit::statement(stmt, scope, &mut ReusedCte::default())
+    visit::statement(stmt, scope, &mut rule)
 }
 
 #[derive(Default)]
 struct ReusedCte {
     /// The traversal has reached a subquery in an expression, so a WITH may be correlated.
     follows_subquery: bool,
+    /// It has reached a nondeterministic table, which later ones may read.
+    follows_volatile: bool,
 }
 
 impl Visitor for ReusedCte {
@@ -57,9 +60,7 @@ impl Visitor for ReusedCte {
         visit::select(query, &Scope::of(outer.schema), &mut inner)?;
         let all = TableReferences::within(query, outer.schema)?;
         // The parts of a compound query share a table only if its WITH is further out.
-        if mark(&mut with, all, inner, self.follows_subquery, outer.schema)?
-            && !query.body.compounds.is_empty()
-        {
+        if mark(&mut with, all, inner, self, outer.schema)? && !query.body.compounds.is_empty() {
             nest(query);
         }
         query.with = Some(with);
@@ -72,15 +73,15 @@ fn mark(
     with: &mut With,
     mut all: TableReferences,
     mut inner: InnerDefinitions,
-    may_be_correlated: bool,
+    rule: &mut ReusedCte,
     schema: &Schema,
 ) -> Result<bool> {
-    let (mut is_volatile, mut has_marked) = (false, false);
+    let mut has_marked = false;
     for table in &mut with.ctes {
         visit::select(&mut table.select, &Scope::of(schema), &mut inner)?;
-        is_volatile |= ExprProperties::inside(&mut table.select, schema)?.volatile;
+        rule.follows_volatile |= ExprProperties::inside(&mut table.select, schema)?.volatile;
     }
-    let is_uncounted = may_be_correlated || is_volatile;
+    let is_uncounted = rule.follows_subquery || rule.follows_volatile;
     if !is_uncounted && inner.0.names().next().is_none() {
         return Ok(false);
     }
@@ -97,7 +98,7 @@ fn mark(
             has_marked = true;
         }
     }
-    Ok(has_marked && is_volatile)
+    Ok(has_marked && rule.follows_volatile)
 }
 
 /// Collects the references in the definitions of every WITH.
