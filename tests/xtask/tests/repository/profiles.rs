@@ -1,16 +1,35 @@
-//! The packaged programs have no symbol tables, which would add a fifth to their size.
+//! The overrides of the optimized profiles.
 
-/// Cargo resets `strip` for a package that has any override.
-#[test]
-fn the_overrides_of_programs_repeat_strip() {
+fn overrides(profile: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
     let manifest = include_str!("../../../../Cargo.toml");
-    let (_, overrides) = manifest.split_once("[profile.dist.package]").unwrap();
-    let overrides = overrides.lines().take_while(|line| !line.starts_with('['));
-    let programs: Vec<&str> = overrides
-        .filter(|line| line.starts_with("ferrolite =") || line.starts_with("ferrolite-cli ="))
+    let table = manifest.split_once(&format!("[profile.{profile}.package]"));
+    let lines = table
+        .unwrap_or_default()
+        .1
+        .lines()
+        .take_while(|line| !line.starts_with('['));
+    lines.filter_map(|line| line.split_once(" = "))
+}
+
+/// Cargo resets `strip` for a package that has any override. Symbol tables would add a fifth to a program.
+#[test]
+fn no_program_has_an_override() {
+    let packages: Vec<_> = ["release", "dist", "small"]
+        .into_iter()
+        .flat_map(overrides)
+        .map(|it| it.0)
         .collect();
-    assert_eq!(programs.len(), 2);
-    for line in programs {
-        assert!(line.contains(r#"strip = "symbols""#), "{line}");
-    }
+    assert!(!packages.is_empty());
+    assert!(!packages.contains(&"ferrolite") && !packages.contains(&"ferrolite-cli"));
+}
+
+/// A profile inherits overrides, which take precedence over its own level.
+#[test]
+fn the_small_profile_optimizes_everything_for_size() {
+    let for_speed = overrides("release").filter(|it| !it.1.contains("\"z\""));
+    assert!(
+        for_speed
+            .map(|it| it.0)
+            .eq(overrides("small").map(|it| it.0))
+    );
 }
