@@ -192,6 +192,17 @@ fn scientific(rust: &str) -> String {
     text
 }
 
+/// Decodes pairs of hexadecimal digits. Returns `None` for any other text.
+#[must_use]
+pub fn decode_hex(digits: &str) -> Option<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(digits.len() / 2);
+    for pair in digits.as_bytes().chunks(2) {
+        let digit = |at: usize| char::from(*pair.get(at)?).to_digit(16);
+        bytes.push(u8::try_from(digit(0)? << 4 | digit(1)?).ok()?);
+    }
+    Some(bytes)
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ferrolite_memory::Account;
+use ferrolite_sql_text::literal::decode_hex;
 use ferrolite_wire::Value;
 
 use super::state;
@@ -278,18 +279,7 @@ fn blob(text: &str, memory: &mut Footprint) -> Result<Option<Value>, Refusal> {
         return Ok(None);
     };
     memory.grow(digits.len() / 2 + OVERHEAD_BYTES)?;
-    let mut bytes = Vec::with_capacity(digits.len() / 2);
-    bytes.extend(digits.as_bytes().chunks(2).map_while(hex));
-    Ok((2 * bytes.len() == digits.len()).then(|| Value::Blob(bytes.into())))
-}
-
-/// Decodes two hexadecimal digits.
-fn hex(digits: &[u8]) -> Option<u8> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    let [high, low] = digits else {
-        return None;
-    };
-    u8::try_from(digit(high)? * 16 + digit(low)?).ok()
+    Ok(decode_hex(digits).map(|bytes| Value::Blob(bytes.into())))
 }
 
 #[cfg(test)]

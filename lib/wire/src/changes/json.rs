@@ -137,21 +137,7 @@ impl Serialize for Field<'_> {
 /// Encodes bytes as padded base64 (RFC 4648).
 #[must_use]
 pub fn base64(bytes: &[u8]) -> String {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for three in bytes.chunks(3) {
-        let bits = three
-            .iter()
-            .fold(0_u32, |bits, byte| bits << 8 | u32::from(*byte));
-        let bits = bits << (8 * (3 - three.len()));
-        for nth in 0..4 {
-            let sextet = bits >> (18 - 6 * nth) & 63;
-            let digit = usize::try_from(sextet).ok().and_then(|at| ALPHABET.get(at));
-            let digit = digit.filter(|_| nth <= three.len());
-            text.push(digit.map_or('=', |digit| char::from(*digit)));
-        }
-    }
-    text
+    base64::Engine::encode(&base64::prelude::BASE64_STANDARD, bytes)
 }
 
 /// Formats microseconds since the Unix epoch as an RFC 3339 timestamp.

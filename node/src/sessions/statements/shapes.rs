@@ -7,8 +7,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use bytes::Bytes;
 use ferrolite_sql::{Error, Session, Statement, parse_decimal};
+use ferrolite_sql_text::literal::decode_hex;
 use ferrolite_sql_text::shape::{Operand, Outline};
 use ferrolite_wire::Value;
 
@@ -162,15 +162,10 @@ impl Candidate<'_> {
                 Operand::Integer(integer) => Value::Integer(integer),
                 Operand::Real(digits) => Value::Float(parse_decimal(digits)?),
                 Operand::Text(text) => Value::Text(text.replace("''", "'")),
-                Operand::Blob(digits) => Value::Blob(decode_hex(digits)?),
+                Operand::Blob(digits) => Value::Blob(decode_hex(digits)?.into()),
                 Operand::Parameter(nth) => own.get(nth).cloned().unwrap_or(Value::Null),
             })
         };
         self.operands.iter().map(value).collect()
     }
-}
-
-fn decode_hex(digits: &str) -> Option<Bytes> {
-    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    (0..digits.len()).step_by(2).map(byte).collect()
 }

@@ -219,8 +219,7 @@ pub(super) fn is_missing_marker(text: &str) -> bool {
 }
 
 pub(super) fn from_hex(digits: &str) -> Vec<u8> {
-    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    (0..digits.len()).step_by(2).filter_map(byte).collect()
+    ferrolite_sql_text::literal::decode_hex(digits).unwrap_or_default()
 }
 
 fn is_hex(text: &str) -> bool {
