@@ -547,6 +547,15 @@ impl SimNode {
         self.handle.change(Change::SetRole { id, role }).await
     }
 
+    /// Makes a member a spare.
+    ///
+    /// # Errors
+    /// Returns the same errors as on a real node.
+    pub async fn demote(&self, id: NodeId) -> Result<(), Error> {
+        let role = Role::Spare;
+        self.handle.change(Change::SetRole { id, role }).await
+    }
+
     /// Removes a member.
     ///
     /// # Errors
@@ -561,6 +570,13 @@ impl SimNode {
     /// Returns the same errors as on a real node.
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<(), Error> {
         self.handle.transfer(to).await
+    }
+
+    /// Returns the databases that are open for stale reads.
+    #[must_use]
+    pub fn open_databases(&self) -> Vec<String> {
+        let open = self.handle.following.all();
+        open.iter().map(|it| it.live.name.clone()).collect()
     }
 
     /// Returns the node's status.

@@ -45,7 +45,6 @@ fn resource_usage() -> (usize, usize, u64) {
 /// A host can open and close nodes indefinitely without leaks, even while clients are connected and running statements.
 #[test]
 fn a_closed_node_leaves_nothing_behind() {
-    const ROUNDS: usize = 100;
     const WARM: usize = 20;
     if !is_alone("a_closed_node_leaves_nothing_behind") {
         return;
@@ -55,7 +54,7 @@ fn a_closed_node_leaves_nothing_behind() {
     drop(tokio::runtime::Runtime::new().unwrap());
     let (descriptors, threads, _) = resource_usage();
     let mut warm = 0;
-    for round in 0..ROUNDS {
+    for round in 0..std::env::var_os("FERROLITE_FULL_TESTS").map_or(30, |_| 100) {
         let (node, address) = single(&root.path().join((round % 2).to_string()));
         let mut client = Wire::open(&address);
         client.open_database();

@@ -25,7 +25,11 @@ fn blob(bytes: usize, seed: u32) -> Vec<u8> {
         state ^= state << 5;
         state.to_le_bytes()
     };
-    (0..bytes / 4).flat_map(|_| next()).collect()
+    // The period is longer than the window of any compression, and no multiple of a page.
+    let period: Vec<u8> = (0..300_007).flat_map(|_| next()).collect();
+    let mut blob = period.repeat(bytes.div_ceil(period.len()));
+    blob.truncate(bytes / 4 * 4);
+    blob
 }
 
 /// Writing or reading a large blob takes at most four times its size in memory, which matters on small machines.

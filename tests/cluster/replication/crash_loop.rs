@@ -9,7 +9,7 @@ async fn rows_survive_repeated_crashes() {
     // Checkpoints are frequent, so that some crashes happen during one.
     let mut cluster = Cluster::with_options(1, &["--log-mib", "1"]).await;
     let load = Load::start(&cluster.builder(), 0, 4).await;
-    let rounds = std::env::var_os("FERROLITE_FULL_TESTS").map_or(20, |_| 200);
+    let rounds = ferrolite_harness::repetitions(20, 200);
     for round in 0..rounds {
         // The amount ranges from almost nothing to several checkpoints.
         load.proceed(1 + round * 37 % 101).await;

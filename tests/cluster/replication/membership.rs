@@ -30,32 +30,6 @@ async fn have_roles(client: &Client, wanted: &[(u64, Role)]) {
     .await;
 }
 
-/// A node with a mistyped address cannot become a voter. Other membership changes continue, the node can be removed
-/// immediately, and the pending promotion returns an error.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_never_starts() {
-    let cluster = Cluster::start(3).await;
-    let client = cluster.client().await;
-    client.add(9, UNUSED_ADDRESS).await.unwrap();
-    let promoted = tokio::spawn({
-        let client = client.clone();
-        async move { client.assign(9, Role::Voter).await }
-    });
-    use Role::{Spare, Standby, Voter};
-    have_roles(&client, &[(1, Voter), (2, Voter), (3, Voter), (9, Standby)]).await;
-    client.add(8, "127.0.0.1:10").await.unwrap();
-    client.remove(8).await.unwrap();
-    client.remove(9).await.unwrap();
-    let refused = promoted.await.unwrap().unwrap_err();
-    assert!(refused.to_string().contains("removed"), "{refused}");
-
-    client.add(9, UNUSED_ADDRESS).await.unwrap();
-    let refused = client.assign(9, Role::Voter).await.unwrap_err();
-    assert!(refused.to_string().contains(UNUSED_ADDRESS), "{refused}");
-    client.assign(9, Role::Spare).await.unwrap();
-    have_roles(&client, &[(1, Voter), (2, Voter), (3, Voter), (9, Spare)]).await;
-}
-
 /// With two voters there is a vacancy, which neither a permanent non-voter nor a standby that was added by hand fills,
 /// whatever their options at a restart. The node that joins last does, although they have lower ids.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -194,21 +168,6 @@ async fn a_change_must_leave_a_reachable_majority() {
         cluster.node(3).start(&[]).await;
     });
     have_roles(&client, &[(1, Role::Voter), (3, Role::Voter)]).await;
-}
-
-/// A standby that has just died still counts as caught up, and the only voter would depend on it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_standby_is_not_promoted() {
-    let mut cluster = Cluster::with_options(2, &["--voters", "1", "--latency-ms", "30"]).await;
-    let client = cluster.client().await;
-    cluster.caught_up(2).await;
-    cluster.node(2).kill();
-    let refused = client.assign(2, Role::Voter).await.unwrap_err();
-    assert!(
-        refused.to_string().contains("does not respond"),
-        "{refused}"
-    );
-    client.execute("CREATE TABLE t(a)", ()).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -399,7 +358,7 @@ async fn all_under_other_addresses() {
 /// A joining node is ready only after the joint configuration, in which an election would need the first node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_may_die_as_soon_as_the_third_node_is_ready() {
-    for _ in 0..5 {
+    for _ in 0..ferrolite_harness::repetitions(1, 5) {
         let mut cluster = Cluster::start(2).await;
         let servers = cluster.addresses().join(",");
         cluster.add(3).start(&["--join", &servers]).await;

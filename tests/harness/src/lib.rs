@@ -29,8 +29,13 @@ pub type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::
 
 /// The timeout of every wait. On a machine that is not overloaded, each wait takes a fraction of it.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
-/// The polling interval.
+/// The first polling interval. It grows with the wait, because each poll takes processor time from the nodes.
 const POLL: Duration = Duration::from_millis(10);
+
+/// Returns how often a random test repeats: `full` times if `FERROLITE_FULL_TESTS` is set, as in CI.
+pub fn repetitions<T>(quick: T, full: T) -> T {
+    std::env::var_os("FERROLITE_FULL_TESTS").map_or(quick, |_| full)
+}
 
 /// Calls `poll` until it returns a value.
 ///
@@ -40,14 +45,14 @@ pub async fn eventually<T>(
     what: &str,
     mut poll: impl AsyncFnMut() -> Result<Option<T>>,
 ) -> Result<T> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
+    let began = Instant::now();
     loop {
         if let Some(found) = poll().await? {
             return Ok(found);
         }
-        if Instant::now() >= deadline {
+        if began.elapsed() >= WAIT_TIMEOUT {
             return Err(format!("waited {} s in vain: {what}", WAIT_TIMEOUT.as_secs()).into());
         }
-        sleep(POLL).await;
+        sleep((began.elapsed() / 16).clamp(POLL, 5 * POLL)).await;
     }
 }

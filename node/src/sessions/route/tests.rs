@@ -155,8 +155,10 @@ impl Forced {
 /// Each route is given with the least number of statements that must take it.
 async fn replay(routes: &[(Route, usize)], runs: u64) {
     let (mut counts, mut differences) = (vec![0; routes.len()], Vec::new());
+    let every = std::env::var_os("FERROLITE_FULL_TESTS").map_or(12, |_| 1);
+    let sample: Vec<_> = cases().into_iter().step_by(every).collect();
     // A node for all cases would have thousands of databases.
-    for cases in cases().chunks(16) {
+    for cases in sample.chunks(16) {
         let directory = tempfile::tempdir().unwrap();
         let node = Node::builder(1, "127.0.0.1:0", directory.path())
             .bootstrap()
@@ -189,7 +191,10 @@ async fn replay(routes: &[(Route, usize)], runs: u64) {
     println!("statements on each route: {counts:?}");
     assert!(differences.is_empty(), "{}", differences.join("\n"));
     for ((route, least), count) in routes.iter().zip(counts) {
-        assert!(count >= *least, "only {count} statements took {route:?}");
+        assert!(
+            count * every >= *least,
+            "only {count} statements took {route:?}"
+        );
     }
 }
 

@@ -231,7 +231,7 @@ async fn crashes_lose_no_rows_and_leave_no_plaintext() {
             drop(other.execute(&sql, ()).await);
         }
     });
-    for round in 0..25 {
+    for round in 0..ferrolite_harness::repetitions(5, 25) {
         load.proceed(1 + round * 37 % 101).await;
         cluster.node(1).kill();
         assert_eq!(exposed(&mut cluster, 1), BTreeSet::new());

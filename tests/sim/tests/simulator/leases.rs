@@ -2,13 +2,13 @@
 
 use ferrolite_sim::{LeaseCounts, LeaseVariant, simulate_leases};
 
-/// The default number of seeds, which `FERROLITE_SIM_LEASE_SEEDS` overrides.
+/// The number of seeds in CI, which `FERROLITE_SIM_LEASE_SEEDS` overrides.
 const SEEDS: u64 = 12;
 
-/// Runs all seeds, and returns a function that sums one of their counts.
+/// Runs all seeds, and returns a function that sums one of their counts, scaled to [`SEEDS`].
 fn totals(variant: LeaseVariant) -> impl Fn(fn(&LeaseCounts) -> u64) -> u64 {
     let seeds = std::env::var("FERROLITE_SIM_LEASE_SEEDS");
-    let seeds = seeds.map_or(SEEDS, |seeds| seeds.parse().unwrap());
+    let seeds = seeds.map_or(crate::repetitions(4, SEEDS), |seeds| seeds.parse().unwrap());
     let run = |seed| {
         let result = simulate_leases(seed, variant);
         // Other tests install a panic hook that suppresses messages.
@@ -16,7 +16,7 @@ fn totals(variant: LeaseVariant) -> impl Fn(fn(&LeaseCounts) -> u64) -> u64 {
         result.unwrap()
     };
     let counts: Vec<_> = (1..=seeds).map(run).collect();
-    move |count| counts.iter().map(count).sum()
+    move |count| counts.iter().map(count).sum::<u64>() * SEEDS / seeds
 }
 
 #[test]
@@ -38,14 +38,15 @@ fn fencing_holds_when_a_paused_holders_clock_stops() {
 
 #[test]
 fn each_defect_is_caught() {
-    for (variant, violation) in [
-        (LeaseVariant::UnconditionalClaim, "holders overlap"),
-        (LeaseVariant::CountsFromResponse, "holders overlap"),
-        (LeaseVariant::EarlyTakeover, "holders overlap"),
-        (LeaseVariant::ReusedToken, "tokens do not grow"),
-        (LeaseVariant::NoFence, "a former holder wrote"),
+    // The search starts at a seed that is known to catch the defect.
+    for (variant, first, violation) in [
+        (LeaseVariant::UnconditionalClaim, 20, "holders overlap"),
+        (LeaseVariant::CountsFromResponse, 7, "holders overlap"),
+        (LeaseVariant::EarlyTakeover, 2, "holders overlap"),
+        (LeaseVariant::ReusedToken, 1, "tokens do not grow"),
+        (LeaseVariant::NoFence, 2, "a former holder wrote"),
     ] {
-        let caught = (1..=40).find(|seed| {
+        let caught = (first..=40).chain(1..first).find(|seed| {
             simulate_leases(*seed, variant).is_err_and(|failure| failure.contains(violation))
         });
         eprintln!("{variant:?} is caught by seed {caught:?}");

@@ -10,6 +10,7 @@ mod leases;
 mod repair_sources;
 mod schema_changes;
 mod slow_links;
+mod timeouts;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,12 +19,16 @@ use std::time::Duration;
 use ferrolite_sim::plan::Fault;
 use ferrolite_sim::{Load, Plan, Report, RunOptions, capture_panics, run};
 
+/// Returns `full` if `FERROLITE_FULL_TESTS` is set, as in CI.
+fn repetitions<T>(quick: T, full: T) -> T {
+    std::env::var_os("FERROLITE_FULL_TESTS").map_or(quick, |_| full)
+}
+
 /// The number of random simulations, which `FERROLITE_SIM_SEEDS` overrides.
 fn seed_count() -> u64 {
     match std::env::var("FERROLITE_SIM_SEEDS") {
         Ok(text) => text.parse().expect("a number of seeds"),
-        Err(_) if std::env::var_os("FERROLITE_FULL_TESTS").is_some() => 100,
-        Err(_) => 15,
+        Err(_) => repetitions(8, 100),
     }
 }
 
@@ -85,7 +90,11 @@ fn run_each(plans: &[Plan], on_report: impl Fn(&Report) + Sync) -> Vec<String> {
 fn the_same_seed_is_the_same_simulation() {
     capture_panics();
     let plans = [2, 9, 24, 30, 57].map(|seed| Plan::draw(seed, None));
-    for plan in plans.into_iter().chain([with_follower_reads(1)]) {
+    for plan in plans
+        .into_iter()
+        .take(repetitions(1, 5))
+        .chain([with_follower_reads(1)])
+    {
         let (first, second) = (
             run(&plan, RunOptions::default()),
             run(&plan, RunOptions::default()),
@@ -108,13 +117,13 @@ fn search_indexes_survive_failovers() {
         plan.tiny_thresholds = seed % 4 == 0;
         plan
     };
-    let plans: Vec<_> = (1..=12).map(plan).collect();
+    let plans: Vec<_> = (1..=repetitions(4, 12)).map(plan).collect();
     let successes = AtomicU64::new(0);
     let failures = run_each(&plans, |report| {
         successes.fetch_add(report.counts.successes, Ordering::Relaxed);
     });
     assert!(failures.is_empty());
-    assert!(successes.into_inner() > 1000);
+    assert!(successes.into_inner() > repetitions(250, 1000));
 }
 
 /// A voter that is absent for more than a few seconds is replaced by a standby without operator action. It returns as a
@@ -166,8 +175,7 @@ fn a_backup_has_a_gap_after_an_idle_period() {
 /// their files.
 #[test]
 fn point_in_time_restores_are_exact() {
-    const SEEDS: u64 = 5;
-    const MOMENTS: u64 = 200;
+    let seeds = repetitions(1, 5);
     let plan = |seed| {
         let mut plan = Plan::draw(seed, None);
         plan.faults = [Fault::Bucket, Fault::Crash, Fault::Transfer].into();
@@ -177,7 +185,7 @@ fn point_in_time_restores_are_exact() {
         plan.moments = 30;
         plan
     };
-    let plans: Vec<_> = (1..=SEEDS).map(plan).collect();
+    let plans: Vec<_> = (1..=seeds).map(plan).collect();
     let restored = AtomicU64::new(0);
     let failures = run_each(&plans, |report| {
         restored.fetch_add(report.counts.restored, Ordering::Relaxed);
@@ -185,14 +193,17 @@ fn point_in_time_restores_are_exact() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     let restored = restored.into_inner();
     println!("{restored} moments were compared");
-    assert!(restored >= MOMENTS, "only {restored} moments were compared");
+    assert!(
+        restored >= 40 * seeds,
+        "only {restored} moments were compared"
+    );
 }
 
 /// Covers silent connections, wrong clocks, old disk images, lost volumes, clones and drops, and asserts that each was
 /// injected.
 #[test]
 fn operational_accidents() {
-    const SEEDS: u64 = 8;
+    let seeds = repetitions(2, 8);
     let faults = [
         Fault::Silence,
         Fault::WallClock,
@@ -209,14 +220,14 @@ fn operational_accidents() {
         ..Plan::draw(seed, None)
     };
     let complete = AtomicU64::new(0);
-    let failures = run_each(&(1..=SEEDS).map(plan).collect::<Vec<_>>(), |report| {
+    let failures = run_each(&(1..=seeds).map(plan).collect::<Vec<_>>(), |report| {
         let has_all = faults
             .iter()
             .all(|it| report.counts.faults.contains_key(it));
         complete.fetch_add(has_all.into(), Ordering::Relaxed);
     });
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    assert_eq!(complete.into_inner(), SEEDS);
+    assert_eq!(complete.into_inner(), seeds);
 }
 
 /// Covers wrong files, read errors, torn sectors and copies of a member, plain and encrypted, and asserts that each was
@@ -360,6 +371,7 @@ fn regression_seeds() {
     let plans = list
         .lines()
         .filter(|line| !line.starts_with('#'))
+        .step_by(repetitions(8, 1))
         .map(|line| {
             let mut words = line.split_whitespace();
             let seed = words.next().expect("a seed").parse().expect("a number");

@@ -112,7 +112,8 @@ fn write(rng: &mut Rng) -> String {
 #[test]
 fn a_group_equals_its_writes_one_by_one() {
     let (mut succeeded, mut failed) = (0, 0);
-    for seed in 0..std::env::var("FERROLITE_GROUP_SEEDS").map_or(200, |it| it.parse().unwrap()) {
+    let seeds = std::env::var_os("FERROLITE_FULL_TESTS").map_or(30, |_| 200);
+    for seed in 0..std::env::var("FERROLITE_GROUP_SEEDS").map_or(seeds, |it| it.parse().unwrap()) {
         let rng = &mut Rng::with_seed(seed);
         let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let databases = directories.each_ref().map(|it| database(it.path()));
@@ -166,7 +167,7 @@ fn a_group_equals_its_writes_one_by_one() {
         }
     }
     assert!(
-        succeeded > 500 && failed > 200,
+        succeeded > seeds * 5 / 2 && failed > seeds,
         "{succeeded} and {failed} writes ran in groups"
     );
 }
