@@ -5,7 +5,7 @@ use ferrolite_client::{ErrorCode, StaleClient, Staleness, Value, params};
 use ferrolite_wire::{Request, Response};
 
 use super::{failure, integer, is_done, reader, run};
-use crate::harness::raw::{exec, open, query};
+use crate::harness::raw::{open, query};
 use crate::harness::{Cluster, RawConnection, eventually, finished, program, text};
 
 /// A follower serves committed data for each way of requesting stale reads, and the latest data with a bound of zero.

@@ -167,7 +167,7 @@ fn a_group_equals_its_writes_one_by_one() {
         }
     }
     assert!(
-        succeeded > seeds * 5 / 2 && failed > seeds,
+        succeeded as u64 > seeds * 5 / 2 && failed as u64 > seeds,
         "{succeeded} and {failed} writes ran in groups"
     );
 }
