@@ -2,7 +2,7 @@
 
     replicas.py [SEED]
 
-Each local file is compared with an export, and checked by SQLite. The environment and the output are those of failures/matrix.py.
+Each local file is compared with an export, and checked by SQLite. The environment and the output are those of conformance/matrix.py.
 """
 
 import contextlib

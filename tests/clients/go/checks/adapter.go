@@ -12,7 +12,7 @@ import (
 	"github.com/canonical/go-dqlite/driver"
 )
 
-// job is a write of failures/matrix.py, which describes the protocol.
+// job is a write of conformance/matrix.py, which describes the protocol.
 type job struct {
 	Servers  []string
 	Database string

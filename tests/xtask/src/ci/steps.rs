@@ -118,7 +118,7 @@ pub const STEPS: &[Step] = &[
     step("playground",                Always,   Waiting,   TestBuild, "playground"),
 
     step("tutorial",                  Always,   Alone,     TestBuild, r#"tests/clients/tutorial/run "$FERROLITE""#),
-    step("history",                   Always,   Alone,     TestBuild, r#"HISTORY="$examples/history" tests/clients/history/run --seed 1"#),
+    step("history",                   Always,   Alone,     TestBuild, r#"HISTORY="$examples/history" tests/clients/conformance/run --seed 1"#),
     step("sensor gateways",           Always,   Alone,     TestBuild, r#"GATEWAY="$examples/sensor-gateway" tests/clients/embedding/gateways"#),
     step("interoperability",          Always,   Alone,     Nothing,   "cargo test --locked --workspace --no-fail-fast --test interop"),
     step("tests",                     Always,   Alone,     Nothing,   "cargo test --locked --workspace --no-fail-fast"),
@@ -131,7 +131,7 @@ pub const STEPS: &[Step] = &[
     step("real dqlite directories",   Turn(7),  Alone,     TestBuild, "lib/dqlite-files/tests/real"),
     step("alert rules and dashboard", Turn(8),  Alone,     TestBuild, "products/monitoring/check-with-cluster"),
     step("Compose and Kubernetes",    Turn(8),  Alone,     TestBuild, r#"products/packages/test/manifests "$FERROLITE""#),
-    step("long history",              Slow,     Alone,     TestBuild, r#"HISTORY="$examples/history" tests/clients/history/run --seed 2 --rounds 10"#),
+    step("long history",              Slow,     Alone,     TestBuild, r#"HISTORY="$examples/history" tests/clients/conformance/run --seed 2 --rounds 10"#),
     step("file accidents",            Slow,     Alone,     TestBuild, "cargo test --locked --workspace --test cluster -- --ignored --test-threads 3 accidents::matrix::full_ --skip encrypted"),
     step("encrypted file accidents",  Slow,     Alone,     TestBuild, "cargo test --locked --workspace --test cluster -- --ignored --test-threads 3 accidents::matrix::full_ --skip plain"),
     step("memory account",            Slow,     Alone,     TestBuild, "cargo test --locked --workspace --test accounting"),

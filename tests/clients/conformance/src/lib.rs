@@ -12,7 +12,7 @@
 //! report to be true, and the whole history to be strictly serializable.
 //!
 //! A run advances by counts of calls and by observed states, never by time. The seed determines the faults and each
-//! caller's choices, but not the scheduling. `tests/clients/history/run` installs the clients and starts the driver.
+//! caller's choices, but not the scheduling. `tests/clients/conformance/run` installs the clients and starts the driver.
 
 mod check;
 mod clients;

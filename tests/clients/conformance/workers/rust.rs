@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use ferrolite_client::{Client, Error, ReadClient, Result, Session, Transaction, TransactionMode};
-use ferrolite_history::protocol::{Cancel, Kind, Method, Outcome, Report, Request, Statement};
+use ferrolite_conformance::protocol::{Cancel, Kind, Method, Outcome, Report, Request, Statement};
 use tokio::sync::mpsc;
 use tokio::task::{LocalSet, spawn_local};
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use ferrolite_harness::run_harness;
-use ferrolite_history::{Options, run};
+use ferrolite_conformance::{Options, run};
 use tokio::task::LocalSet;
 
 #[tokio::main(flavor = "current_thread")]
