@@ -27,7 +27,7 @@ jobs:
       # Tests create network namespaces and mount file systems. --init reaps the nodes that they kill.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           # The upgrade and API checks build earlier releases.
           fetch-depth: 0
@@ -39,7 +39,7 @@ jobs:
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends chromium debootstrap gcc-aarch64-linux-gnu libc6-dev-arm64-cross \
             libpython3-testsuite procps python3-pip python3-venv
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - name: Run
@@ -47,7 +47,7 @@ jobs:
           COMMAND: ${{ inputs.command }}
         run: bash -c "$COMMAND"
       - if: inputs.artifacts != ''
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: release
           path: ${{ inputs.artifacts }}
