@@ -76,19 +76,26 @@ fn check(scripts: impl Iterator<Item = (String, Vec<(String, bool)>)>) {
 #[test]
 fn recorded_cases() {
     let files = case_files();
-    check(files.iter().flat_map(|file| read_cases(file)).map(|case| {
-        let statements = case
-            .statements
+    let every = std::env::var_os("FERROLITE_FULL_TESTS").map_or(8, |_| 1);
+    check(
+        files
             .iter()
-            .filter(|it| it["any_rows"] != true || !is_explain(it));
-        let script = statements.map(|it| {
-            (
-                it["sql"].as_str().unwrap().to_owned(),
-                it["ordered"] == true,
-            )
-        });
-        (case.header["case"].to_string(), script.collect())
-    }));
+            .flat_map(|file| read_cases(file))
+            .step_by(every)
+            .map(|case| {
+                let statements = case
+                    .statements
+                    .iter()
+                    .filter(|it| it["any_rows"] != true || !is_explain(it));
+                let script = statements.map(|it| {
+                    (
+                        it["sql"].as_str().unwrap().to_owned(),
+                        it["ordered"] == true,
+                    )
+                });
+                (case.header["case"].to_string(), script.collect())
+            }),
+    );
 }
 
 /// A forced rule may change the program.
@@ -102,13 +109,11 @@ fn is_explain(statement: &serde_json::Value) -> bool {
 
 #[test]
 fn generated_statements() {
-    check(
-        (0..std::env::var_os("FERROLITE_FULL_TESTS").map_or(3, |_| 8)).map(|seed| {
-            let mut generator = Typed::rich(Rng::with_seed(seed));
-            let statements = (0..40).flat_map(|_| generator.next_step().statements);
-            // Parameters remain NULL.
-            let script = statements.map(|it| (it.sql, it.ordered));
-            (format!("seed {seed}"), script.collect())
-        }),
-    );
+    check((0..8).map(|seed| {
+        let mut generator = Typed::rich(Rng::with_seed(seed));
+        let statements = (0..40).flat_map(|_| generator.next_step().statements);
+        // Parameters remain NULL.
+        let script = statements.map(|it| (it.sql, it.ordered));
+        (format!("seed {seed}"), script.collect())
+    }));
 }

@@ -190,9 +190,11 @@ async fn replay(routes: &[(Route, usize)], runs: u64) {
     }
     println!("statements on each route: {counts:?}");
     assert!(differences.is_empty(), "{}", differences.join("\n"));
+    // A sample may have only half of its share.
+    let scale = 2 * every - 1;
     for ((route, least), count) in routes.iter().zip(counts) {
         assert!(
-            count * every >= *least,
+            count * scale >= *least,
             "only {count} statements took {route:?}"
         );
     }

@@ -243,7 +243,7 @@ fn a_result_does_not_depend_on_its_plan() {
             (first.parse().unwrap()..end.parse().unwrap()).collect()
         }
         // The last ones have rare plans that were wrong or refused.
-        Err(_) => (0..std::env::var_os("FERROLITE_FULL_TESTS").map_or(1, |_| 6))
+        Err(_) => (0..std::env::var_os("FERROLITE_FULL_TESTS").map_or(2, |_| 6))
             .chain([1136, 1148, 2056])
             .collect(),
     };
