@@ -168,6 +168,7 @@ impl<'a> Scope<'a> {
             Expr::FunctionCallStar { name, filter_over } => {
                 self.call(name.as_str(), &[], filter_over)?
             }
+            Expr::Variable(_) => Inferred::adaptable(),
             _ => Inferred::UNKNOWN,
         })
     }
@@ -221,7 +222,8 @@ fn result_name<'e>(value: &'e Expr, alias: &'e Option<As>) -> &'e str {
 
 fn constant(literal: &Literal) -> Inferred {
     let type_name = match literal {
-        Literal::Null | Literal::Keyword(_) => return Inferred::UNKNOWN,
+        Literal::Null => return Inferred::adaptable(),
+        Literal::Keyword(_) => return Inferred::UNKNOWN,
         Literal::Numeric(number) => {
             let is_hexadecimal = number.contains(['x', 'X']);
             match is_hexadecimal || number.replace('_', "").parse::<i64>().is_ok() {
@@ -239,7 +241,7 @@ fn constant(literal: &Literal) -> Inferred {
 fn arithmetic(left: &Inferred, right: &Inferred) -> Inferred {
     let is_nullable = left.is_nullable || right.is_nullable;
     // A parameter takes the type of the other operand.
-    let fits_integer = |it: &Inferred| it.is_integer() || it.type_name.is_none();
+    let fits_integer = |it: &Inferred| it.is_integer() || it.is_adaptable();
     if left.is_real() || right.is_real() {
         Inferred::new("REAL", is_nullable)
     } else if (left.is_integer() || right.is_integer()) && fits_integer(left) && fits_integer(right)

@@ -98,6 +98,9 @@ fn scalar(name: &str, arguments: &[Inferred]) -> Option<Inferred> {
         },
         "iif" | "if" if arguments.len() == 3 => any(1)?,
         "min" | "max" => any(0)?.nullable_if(true),
+        "lag" | "lead" if let Some(default) = arguments.get(2) => {
+            first.or(default.clone()).nullable_if(true)
+        }
         "abs" | "ceil" | "ceiling" | "first_value" | "floor" | "lag" | "last_value" | "lead"
         | "nth_value" | "nullif" | "substr" | "substring" | "trunc" => first.nullable_if(true),
         _ => {

@@ -84,7 +84,14 @@ pub fn describe(sql: &str, catalog: &Catalog) -> Result<Vec<Inferred>, RelationN
         ) => context.returning(with.as_ref(), &tbl_name, &returning)?,
         _ => Vec::new(),
     };
-    Ok(columns.into_iter().map(|column| column.values).collect())
+    let settled = |mut values: Inferred| {
+        values.type_name.take_if(|it| it == ADAPTABLE);
+        values
+    };
+    Ok(columns
+        .into_iter()
+        .map(|column| settled(column.values))
+        .collect())
 }
 
 fn parse(sql: &str) -> Option<Stmt> {
@@ -94,12 +101,24 @@ fn parse(sql: &str) -> Option<Stmt> {
     }
 }
 
+/// The type name of an [adaptable](Inferred::adaptable) value, which no result has.
+const ADAPTABLE: &str = "?";
+
 impl Inferred {
     /// Any value.
     pub const UNKNOWN: Self = Self {
         type_name: None,
         is_nullable: true,
     };
+
+    /// NULL or a parameter, which takes the type of what it is combined with.
+    fn adaptable() -> Self {
+        Self::new(ADAPTABLE, true)
+    }
+
+    fn is_adaptable(&self) -> bool {
+        self.type_name.as_deref() == Some(ADAPTABLE)
+    }
 
     fn new(type_name: &str, is_nullable: bool) -> Self {
         Self {
@@ -113,10 +132,15 @@ impl Inferred {
         self
     }
 
-    /// The values of either. A mix of integers and reals counts as real.
+    /// The values of either. They are integers only if both are, because decoding would cut off a fraction.
     fn or(self, other: Self) -> Self {
         let is_nullable = self.is_nullable || other.is_nullable;
-        let prefers_other = self.type_name.is_none() || self.is_integer() && other.is_real();
+        let prefers_other = match (self.is_integer(), other.is_integer()) {
+            _ if self.is_adaptable() || other.is_adaptable() => self.is_adaptable(),
+            (true, false) => true,
+            (_, true) => false,
+            (false, false) => self.type_name.is_none(),
+        };
         let chosen = if prefers_other { other } else { self };
         chosen.nullable_if(is_nullable)
     }

@@ -109,6 +109,10 @@ fn types_and_nulls_follow_the_query() {
             "UPDATE book SET price = 1 RETURNING id, author, mystery(id)",
             "INTEGER INT? ?",
         ),
+        (
+            "SELECT coalesce(mystery(id), 0), id + mystery(id), coalesce(?, 0), NULL, lag(id, 1, 0.5) OVER () FROM book",
+            " ? INTEGER ? REAL?",
+        ),
         ("DELETE FROM book", ""),
     ] {
         assert_eq!(described(sql), expected, "{sql}");
