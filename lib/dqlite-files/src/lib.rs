@@ -58,6 +58,7 @@ pub use directory::{Directory, Position};
 pub use error::{Error, Location, Result};
 pub use members::{Member, Role};
 pub use metadata::Vote;
+pub use wal::Checksum as WalChecksum;
 
 // The former name, kept for compatibility.
 #[doc(hidden)]

@@ -16,12 +16,14 @@ const MAGIC: u32 = 0x377f_0682;
 
 /// SQLite's WAL checksum: two running sums over 32-bit words, in the byte order that the header specifies.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Checksum {
+pub struct Checksum {
     is_big_endian: bool,
     values: (u32, u32),
 }
 
 impl Checksum {
+    /// The checksum of no bytes.
+    #[must_use]
     pub fn new(is_big_endian: bool) -> Self {
         Self {
             is_big_endian,

@@ -231,3 +231,31 @@ async fn conversions_and_obstacles_of_a_file_are_reported() {
     let query = "shell b: SELECT name FROM sqlite_schema; SELECT a FROM t";
     assert_eq!(user.output(query).await, "tags\nt\nchained\n1\n");
 }
+
+#[tokio::test]
+async fn an_import_through_a_link_includes_the_committed_part_of_the_wal() {
+    const DATABASE: &[u8] = include_bytes!("../../../sql/tests/fixtures/open.sqlite");
+    const WAL: &[u8] = include_bytes!("../../../sql/tests/fixtures/open.sqlite-wal");
+    let user = User(Cluster::start(1).await);
+    std::os::unix::fs::symlink("open", user.0.root().join("link")).unwrap();
+    user.write("open", DATABASE);
+    // The fourth frame is the last commit.
+    let (fourth, mut damaged) = (32 + 3 * (24 + 512) + 100, WAL.to_vec());
+    damaged[fourth] ^= 1;
+    for (wal, rows) in [(WAL, "1\n2\n"), (&WAL[..fourth], "1\n"), (&damaged, "1\n")] {
+        user.write("open-wal", wal);
+        user.run("import link --database app --replace", true).await;
+        assert_eq!(user.run("shell app: SELECT * FROM t", true).await.0, rows);
+        assert!(
+            ["open", "open-wal"].map(|it| fs::read(user.0.root().join(it)).unwrap())
+                == [DATABASE, wal]
+        );
+    }
+    user.write("open-journal", [0xd9; 512]);
+    assert!(
+        user.run("import link --database app --replace", false)
+            .await
+            .1
+            .contains("open-journal")
+    );
+}

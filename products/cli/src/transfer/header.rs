@@ -6,7 +6,7 @@
 
 use std::fs::File;
 use std::io::{ErrorKind, Read, Seek};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use ferrolite_pager::format::{self, RawHeader};
 
@@ -159,7 +159,7 @@ pub(super) fn open_as(path: &Path, name: &Path) -> Result<(File, DatabaseHeader)
     }
     file.rewind().map_err(Error::file("cannot read", path))?;
     refuse_leftover(path, "-wal", "PRAGMA wal_checkpoint(TRUNCATE)")?;
-    refuse_leftover(path, "-journal", "SELECT count(*) FROM sqlite_schema")?;
+    refuse_hot_journal(path)?;
     let header = read_header(&mut file, metadata.len(), name)?;
     Ok((file, header))
 }
@@ -183,11 +183,13 @@ pub fn read_header(file: &mut File, file_bytes: u64, path: &Path) -> Result<Data
     }
 }
 
+pub(super) fn refuse_hot_journal(path: &Path) -> Result<()> {
+    refuse_leftover(path, "-journal", "SELECT count(*) FROM sqlite_schema")
+}
+
 /// Rejects a database with a WAL or journal file. Such a file can hold changes that SQLite applies at the next open.
 fn refuse_leftover(path: &Path, suffix: &str, statement: &str) -> Result<()> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    let beside = PathBuf::from(name);
+    let beside = super::wal::companion(path, suffix);
     match first_byte(&beside) {
         // SQLite may keep a journal and zero its header. Such a journal is not hot.
         Ok(Some(0)) if suffix == "-journal" => Ok(()),

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use anstream::println;
 use clap::Args;
 use ferrolite_client::ConversionOptions;
+use ferrolite_pager::format::RawHeader;
 
 use super::file_type::{ExpectedType, FileType};
 use super::header;
@@ -33,8 +34,7 @@ Examples:
 The format is detected: SQLite, SQL dump, CSV, TSV, JSON, JSON Lines or xlsx, optionally gzipped. A failed import \
 changes nothing, and every conversion is reported.
 
-An SQLite file must be checkpointed. If shop.sqlite-wal exists, close the programs that use the database and run:
-  sqlite3 shop.sqlite 'PRAGMA wal_checkpoint(TRUNCATE)'")]
+The committed contents of an SQLite file's -wal file are included. Neither file is changed.")]
 pub struct ImportArgs {
     /// File to import, or - for standard input
     pub file: PathBuf,
@@ -175,7 +175,19 @@ impl Job {
 
     async fn load_pages(&self, input: &Input) -> Result<String> {
         let (args, name) = (&self.args, Path::new(input.name()));
-        header::open_as(input.path(), name)?;
+        let copy = super::wal::checkpointed_copy(input.path())?;
+        let path = copy.as_deref().unwrap_or(input.path());
+        header::open_as(path, name)?;
+        let is_in_wal_mode = input
+            .start()
+            .first_chunk::<100>()
+            .is_some_and(|it| RawHeader::new(it).write_version() == 2);
+        if is_in_wal_mode && input.path() != name {
+            super::warn(&format!(
+                "{} is in WAL mode, and its -wal file cannot be found from here; transactions that are only in that file are missing. To include them, import the database by its path",
+                input.name()
+            ));
+        }
         let client = cluster::connect(&args.servers).await?;
         let options = pages::Options {
             replace: args.replace,
@@ -186,7 +198,7 @@ impl Job {
             },
         };
         pages::refuse_existing(&client, &options, [args.database.as_str()]).await?;
-        pages::load(&client, input.path(), name, &args.database, &options).await
+        pages::load(&client, path, name, &args.database, &options).await
     }
 }
 

@@ -8,6 +8,7 @@ pub mod export;
 pub mod file_type;
 pub mod header;
 pub mod import;
+pub mod wal;
 
 use std::time::Duration;
 
