@@ -26,7 +26,8 @@
 //! | 2 | a [`Delta`] against an earlier image of the page, if that saves at least a quarter over the other encodings |
 //!
 //! The reader rejects unknown versions, kinds and encodings. It validates every length, and verifies the checksum of
-//! every page that it returns, whatever the encoding. The last frame of a transaction can hold its [`Transition`].
+//! every page that it returns, whatever the encoding. The last frame of a transaction can hold its [`Transition`], and the
+//! frame before that its [receipts](PartWriter::with_receipts).
 //!
 //! # Deltas
 //!
@@ -101,6 +102,8 @@ const FLAG_LAST: u8 = 1;
 const FLAG_ABANDONED: u8 = 2;
 const FLAG_DELTAS: u8 = 4;
 const FLAG_USER: u8 = 8;
+/// The page number of the frame with receipts. It is beyond the end of any database, so older releases skip it.
+const RECEIPTS_PAGE: u32 = u32::MAX - 1;
 const PART_HEADER_BYTES: usize = 36;
 /// Size of a frame's prefix, in bytes.
 pub const FRAME_PREFIX_BYTES: usize = 16;

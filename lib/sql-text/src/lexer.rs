@@ -208,6 +208,14 @@ pub fn tokens(text: &str) -> impl Iterator<Item = Token> {
     std::iter::from_fn(move || lexer.next_token(text))
 }
 
+/// Returns the length of SQL from the first token of its first statement on.
+#[must_use]
+pub fn significant_bytes(sql: &str) -> usize {
+    tokens(sql)
+        .find(|it| it.kind != TokenKind::Semicolon)
+        .map_or(0, |it| sql.len() - it.range.start)
+}
+
 /// Terminates a trailing comment, so that a semicolon can be appended to the statement. The schema stores some
 /// statements with such a comment.
 pub fn closed(statement: &str) -> String {

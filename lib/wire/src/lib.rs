@@ -46,6 +46,7 @@ mod field;
 mod frame;
 pub mod heartbeat;
 mod node;
+pub mod outcome;
 mod request;
 mod response;
 mod rows;

@@ -49,6 +49,7 @@ mod kind {
     pub(super) const EXPORT_POSITION: u8 = 204;
     pub(super) const CONVERT_IMPORT: u8 = 205;
     pub(super) const RUN: u8 = 206;
+    pub(super) const RESOLVE: u8 = 207;
 }
 
 /// The DATABASES flag that allows a stale list.
@@ -322,6 +323,13 @@ pub enum Request {
     ForceRemove {
         /// The node's id.
         id: u64,
+    },
+    /// Asks the leader what has become of a request. The response is OUTCOME. A Ferrolite extension.
+    Resolve {
+        /// The id under which this connection has opened the request's database.
+        db: u64,
+        /// The ticket with which the request was sent.
+        ticket: crate::outcome::Ticket,
     },
 }
 

@@ -10,6 +10,7 @@ use crate::changes::{FullPosition, History, Position};
 use crate::field::{
     Reader, len_u64, put_blob, put_message, put_text, put_text_truncated, put_u32, put_u64,
 };
+use crate::outcome::Outcome;
 use crate::rows::RowsBatch;
 use crate::run::ResultPart;
 use crate::{ErrorCode, Header, NodeInfo, NodesFormat, WireError};
@@ -34,6 +35,7 @@ pub(crate) mod kind {
     pub(crate) const POSITION: u8 = 196;
     pub(crate) const NOTES: u8 = 197;
     pub(crate) const PART: u8 = 198;
+    pub(crate) const OUTCOME: u8 = 199;
 }
 
 /// A database file in the response to DUMP.
@@ -158,6 +160,8 @@ pub enum Response {
     Notes(Vec<String>),
     /// A part of the result of RUN. A Ferrolite extension.
     Part(ResultPart),
+    /// The response to RESOLVE. A Ferrolite extension.
+    Outcome(Outcome),
 }
 
 /// Decodes a response's body, assuming version 1 and nodes in format 1. Blobs share the body's memory.
@@ -248,6 +252,11 @@ pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireErro
             let notes = (0..r.u64("a number of notes")?).map(|_| r.text());
             Response::Notes(notes.collect::<Result<_, _>>()?)
         }
+        kind::OUTCOME => Response::Outcome(match r.u64("an outcome")? {
+            1 => Outcome::NotCommitted,
+            2 => Outcome::Committed(r.blob()?),
+            _ => Outcome::Unknown,
+        }),
         kind::POSITION => {
             let index = r.u64("a position")?;
             let history = History::from_word(r.u64("a history")?);
@@ -314,6 +323,7 @@ impl Response {
             Self::Position(_) => kind::POSITION,
             Self::Notes(_) => kind::NOTES,
             Self::Part(_) => kind::PART,
+            Self::Outcome(_) => kind::OUTCOME,
         }
     }
 
@@ -338,6 +348,7 @@ impl Response {
             Self::Position(_) => "POSITION",
             Self::Notes(_) => "NOTES",
             Self::Part(_) => "PART",
+            Self::Outcome(_) => "OUTCOME",
         }
     }
 
@@ -421,6 +432,12 @@ impl Response {
             Self::Notes(notes) => {
                 put_u64(out, notes.len() as u64);
                 notes.iter().try_for_each(|note| put_text(out, note))?;
+            }
+            Self::Outcome(Outcome::Unknown) => put_u64(out, 0),
+            Self::Outcome(Outcome::NotCommitted) => put_u64(out, 1),
+            Self::Outcome(Outcome::Committed(transcript)) => {
+                put_u64(out, 2);
+                put_blob(out, transcript);
             }
             Self::Position(full) => {
                 put_u64(out, full.map_or(0, |full| full.position.whole()));

@@ -50,7 +50,8 @@ pub enum Value {
 }
 
 /// A borrowed value. Encoders take it so that the engine's rows are not copied before encoding.
-#[derive(Debug, Clone, Copy, PartialEq)]
+// Receipts in the log depend on the order of the variants.
+#[derive(Debug, Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub enum ValueRef<'a> {
     /// SQL NULL.
     Null,

@@ -6,8 +6,8 @@ use super::delta::Delta;
 use super::transition::{TRANSITION_PAGE, Transition};
 use super::{
     ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_DELTAS, FLAG_LAST,
-    FLAG_USER, FRAME_PREFIX_BYTES, KIND_TRANSACTION, PART_HEADER_BYTES, TransactionId, VERSION,
-    decode_page,
+    FLAG_USER, FRAME_PREFIX_BYTES, KIND_TRANSACTION, PART_HEADER_BYTES, RECEIPTS_PAGE,
+    TransactionId, VERSION, decode_page,
 };
 use crate::error::Error;
 use crate::view::FrameLocation;
@@ -19,6 +19,7 @@ pub struct Part {
     frames: Vec<Frame>,
     user: Option<String>,
     transition: Option<Transition>,
+    receipts: Bytes,
 }
 
 /// The supported encodings.
@@ -179,7 +180,15 @@ impl Part {
         {
             return Err(wrong("the checksum of its states is wrong"));
         }
+        let receipts = pages.pop_if(|it| transition.is_some() && it.page_no == RECEIPTS_PAGE);
+        if receipts
+            .as_ref()
+            .is_some_and(|it| crc32fast::hash(&it.bytes) != it.crc)
+        {
+            return Err(wrong("the checksum of its receipts is wrong"));
+        }
         Ok(Self {
+            receipts: receipts.map(|it| it.bytes).unwrap_or_default(),
             header,
             frames: pages,
             user,
@@ -251,6 +260,12 @@ impl Part {
     #[must_use]
     pub fn transition(&self) -> Option<Transition> {
         self.transition
+    }
+
+    /// Returns the transaction's [receipts](super::PartWriter::with_receipts), which only the last part can have.
+    #[must_use]
+    pub fn receipts(&self) -> &[u8] {
+        &self.receipts
     }
 
     /// Returns the part's frames.

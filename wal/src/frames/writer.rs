@@ -6,8 +6,8 @@ use super::delta::{MAX_DEPTH, encode_into};
 use super::transition::{TRANSITION_PAGE, Transition};
 use super::{
     ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_DELTAS, FLAG_LAST,
-    FLAG_USER, KIND_TRANSACTION, MAX_NAME_BYTES, PART_BYTES, PART_HEADER_BYTES, TransactionId,
-    VERSION,
+    FLAG_USER, KIND_TRANSACTION, MAX_NAME_BYTES, PART_BYTES, PART_HEADER_BYTES, RECEIPTS_PAGE,
+    TransactionId, VERSION,
 };
 use crate::error::Error;
 use crate::view::FrameLocation;
@@ -270,18 +270,26 @@ impl PartWriter {
 
     /// Names the states before and after the transaction. No page may follow.
     #[must_use]
-    pub fn with_transition(mut self, transition: Transition) -> Self {
-        let bytes = transition.encode();
+    pub fn with_transition(self, transition: Transition) -> Self {
+        self.with_frame(TRANSITION_PAGE, &transition.encode())
+    }
+
+    /// Adds opaque data that identifies the requests which the transaction commits, unless it is empty. Only the transition may follow.
+    #[must_use]
+    pub fn with_receipts(self, receipts: &[u8]) -> Self {
+        if receipts.is_empty() {
+            self
+        } else {
+            self.with_frame(RECEIPTS_PAGE, receipts)
+        }
+    }
+
+    fn with_frame(mut self, page_no: u32, bytes: &[u8]) -> Self {
         let len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        for field in [
-            TRANSITION_PAGE,
-            crc32fast::hash(&bytes),
-            len,
-            ENCODING_WHOLE.into(),
-        ] {
+        for field in [page_no, crc32fast::hash(bytes), len, ENCODING_WHOLE.into()] {
             self.buffer.put_u32_le(field);
         }
-        self.buffer.put_slice(&bytes);
+        self.buffer.put_slice(bytes);
         self.frames += 1;
         self
     }

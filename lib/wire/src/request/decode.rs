@@ -9,6 +9,7 @@ use super::{
 };
 use crate::changes::{History, Position};
 use crate::field::Reader;
+use crate::outcome::{Horizon, Ticket};
 use crate::run::{MAX_RUNS, decode_values, value_count};
 use crate::tuple::{ParamsSchema, decode_params, params_count};
 use crate::{Header, NodesFormat, Role, Value, WORD_BYTES, WireError};
@@ -161,6 +162,17 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
         kind::END_CHANGES => Request::EndChanges { name: r.text()? },
         kind::HISTORY => Request::History {
             from: History::from_word(r.u64("a history")?),
+        },
+        kind::RESOLVE => Request::Resolve {
+            db: r.u64("a database id")?,
+            ticket: Ticket {
+                horizon: Horizon {
+                    cluster: r.u64("a cluster")?,
+                    term: r.u64("a term")?,
+                    index: r.u64("an index")?,
+                },
+                token: u128::from(r.u64("a token")?) | u128::from(r.u64("a token")?) << 64,
+            },
         },
         kind::EXPORT_POSITION => Request::ExportPosition,
         kind::LOGIN => Request::Login {

@@ -70,6 +70,7 @@ impl Request {
             Self::ExportPosition => kind::EXPORT_POSITION,
             Self::ConvertImport { .. } => kind::CONVERT_IMPORT,
             Self::Run { .. } => kind::RUN,
+            Self::Resolve { .. } => kind::RESOLVE,
         }
     }
 
@@ -110,6 +111,7 @@ impl Request {
             Self::ExportPosition => "EXPORT_POSITION",
             Self::ConvertImport { .. } => "CONVERT_IMPORT",
             Self::Run { .. } => "RUN",
+            Self::Resolve { .. } => "RESOLVE",
         }
     }
 
@@ -134,6 +136,10 @@ impl Request {
             | Self::Status
             | Self::ExportPosition => put_u64(out, 0),
             Self::History { from } => put_u64(out, History::to_word(*from)),
+            Self::Resolve { db, ticket } => {
+                put_u64(out, *db);
+                ticket.put(out);
+            }
             Self::Statements => put_u64(out, STATUS_STATEMENTS),
             Self::StaleDatabases => put_u64(out, DATABASES_STALE),
             Self::Client { id } | Self::Remove { id } | Self::Transfer { id } => put_u64(out, *id),
