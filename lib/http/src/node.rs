@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use ferrolite_memory::Account;
 use ferrolite_wire::changes::{Changes, FullPosition, History};
+use ferrolite_wire::outcome::{Horizon, Outcome, Ticket};
 use ferrolite_wire::{ChangesFrom, ENGINE_RESTARTED, ErrorCode, Value};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -293,6 +294,20 @@ pub trait Node: Send + Sync + 'static {
         async { Err(no_replicas()) }
     }
 
+    /// Returns the node's horizon if its sessions honor [tickets](Session::set_ticket). By default they do not.
+    fn horizon(&self) -> Option<Horizon> {
+        None
+    }
+
+    /// Returns what has become of the request with a ticket, or `None` if the caller should ask the leader again.
+    fn resolve(
+        &self,
+        _database: &str,
+        _ticket: Ticket,
+    ) -> impl Future<Output = Option<Outcome>> + Send {
+        async { Some(Outcome::Unknown) }
+    }
+
     /// Returns the readiness checks. The first is whether a leader is known.
     fn checks(&self) -> Vec<Check>;
 
@@ -394,6 +409,10 @@ pub trait Session: Send + 'static {
     fn renew(&mut self, permit: &Permit) {
         self.run_for(permit.user().cloned());
     }
+
+    /// Sets the ticket by which the current request can be [resolved](Node::resolve). Its statements must fail with
+    /// [`ErrorCode::IOERR_NOT_LEADER`] if the ticket has expired.
+    fn set_ticket(&mut self, _ticket: Option<Ticket>) {}
 
     /// Announces that the current request may write. A node that is about to hand over leadership holds the request here, before its
     /// first statement. By default this returns at once.

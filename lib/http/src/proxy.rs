@@ -7,6 +7,7 @@ use std::io;
 use std::time::SystemTime;
 
 use ferrolite_wire::ErrorCode;
+use ferrolite_wire::outcome::Horizon;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::access::{Credentials, Rights};
@@ -31,6 +32,11 @@ pub trait Cluster: Send + Sync + 'static {
         &self,
         is_wanted: impl Fn(Option<u64>) -> bool + Send + Sync,
     ) -> impl Future<Output = Option<u64>> + Send;
+
+    /// Returns the cluster's [identity](Horizon::cluster), if it is known. No request is sent to a node of another cluster.
+    fn identity(&self) -> Option<u64> {
+        None
+    }
 
     /// Connects to the leader with this number. Fails if it has been replaced.
     fn dial(&self, leader: u64) -> impl Future<Output = io::Result<Self::Stream>> + Send;
@@ -70,6 +76,13 @@ impl<C: Cluster> Node for Proxy<C> {
 
     fn is_proxy(&self) -> bool {
         true
+    }
+
+    fn horizon(&self) -> Option<Horizon> {
+        Some(Horizon {
+            cluster: self.cluster.identity()?,
+            ..Horizon::default()
+        })
     }
 
     fn stores_data(&self) -> bool {

@@ -29,6 +29,25 @@ pub(crate) fn handles(route: &str) -> bool {
     matches!(route, "/info" | "/export/" | "/sync/")
 }
 
+/// The body of the 404 response for a path.
+pub(crate) fn unsupported(path: &str) -> &'static str {
+    match ["/pull-updates", "/wal_log.", "/proxy.Proxy/"]
+        .iter()
+        .any(|it| path.contains(it))
+    {
+        true => {
+            "this sync protocol is not supported; use an embedded replica of @libsql/client or libsql, or a remote connection"
+        }
+        false => "",
+    }
+}
+
+/// The response to `/info` while the cluster cannot answer. After an error, a client would switch to another protocol and reject its
+/// intact file. Only a new replica uses the number, and its download fails.
+pub(crate) fn unknown_generation() -> Response<Body> {
+    reply::json(r#"{"current_generation":0}"#)
+}
+
 pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     if call.method != Method::GET {
         let message = "a replica cannot push pages; turn off offline writes, so that the client sends its SQL";
@@ -61,6 +80,10 @@ async fn respond(service: &Service, call: Call) -> Result<Response<Body>, Refusa
                 r#"{{"current_generation":{generation}}}"#
             )))
         }
+        ("/export/", Some([0])) => Err(Refusal::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the cluster was unavailable; open the replica again",
+        )),
         ("/export/", Some(&[generation])) => {
             let file = body::produce(&service.memory, move |mut out| async move {
                 node.replica_export(&database, generation, &mut out).await?;

@@ -87,6 +87,11 @@ pub(crate) struct Target<'p> {
 impl<'p> Target<'p> {
     /// Parses `/db/execute`, `/NAME/db/execute`, and the form of libSQL's server, `/dev/NAME/v2/pipeline`.
     pub(crate) fn new(path: &'p str) -> Self {
+        // libSQL's clients append a path to a base URL that ends with a slash. In rqlite's API, that would be an empty name.
+        let path = path
+            .strip_prefix('/')
+            .filter(|it| it.starts_with('/') && !it.starts_with("/db/"))
+            .unwrap_or(path);
         let named = path.strip_prefix("/dev/").and_then(split);
         let named = named.or_else(|| split(path.strip_prefix('/')?));
         let (database, path) = match named {
@@ -168,6 +173,7 @@ mod tests {
             ("/shop/status", "shop", Some("/status")),
             ("/shop/nodes/", "default", None),
             ("//db/query", "default", None),
+            ("//info", "default", Some("/info")),
             ("/", "default", Some("/")),
             ("*", "default", None),
         ] {

@@ -109,13 +109,21 @@ impl Upload {
 
     /// Whether the body begins with these bytes.
     pub(crate) async fn begins_with(&mut self, beginning: &[u8]) -> Result<bool, Refusal> {
-        while self.head.len() < beginning.len() {
-            match self.receive().await? {
-                Some(chunk) => self.head.extend_from_slice(&chunk),
-                None => break,
-            }
+        Ok(self.peek(beginning.len()).await?.starts_with(beginning))
+    }
+
+    /// Returns at least this many bytes unless the body is shorter, without consuming them.
+    pub(crate) async fn peek(&mut self, bytes: usize) -> Result<&[u8], Refusal> {
+        while self.head.len() < bytes
+            && matches!(self.body, Source::Streaming(_))
+            && let Some(chunk) = self.receive().await?
+        {
+            self.head.extend_from_slice(&chunk);
         }
-        Ok(self.head.starts_with(beginning))
+        Ok(match &self.body {
+            Source::Whole(Some(body)) => &body.bytes,
+            _ => &self.head,
+        })
     }
 
     /// Buffers the whole body.
@@ -125,7 +133,7 @@ impl Upload {
         account: &Account,
     ) -> Result<BufferedBody, Refusal> {
         let announced = match &mut self.body {
-            Source::Streaming(body) => body.size_hint().lower(),
+            Source::Streaming(body) => body.size_hint().lower() + self.head.len() as u64,
             Source::Whole(body) => {
                 let taken = || Refusal::bad_request("request body was already read");
                 return body.take().ok_or_else(taken);

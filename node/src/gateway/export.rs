@@ -110,7 +110,7 @@ impl Connection {
             connection: self,
             head: Some(head),
         };
-        if let Err(failure) = copied.send_unmodified(&mut sink).await {
+        if let Err(failure) = std::sync::Arc::new(copied).send_unmodified(&mut sink).await {
             // A FAILURE cannot be sent in the middle of a message.
             self.closes_silently = sink.head.is_none();
             return Err(failure);

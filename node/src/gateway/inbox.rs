@@ -20,7 +20,7 @@ use bytes::{Buf, BytesMut};
 use ferrolite_memory::{Account, Turn};
 use ferrolite_socket::Transport;
 use ferrolite_sql::BorrowedThread;
-use ferrolite_wire::{ErrorCode, Header, Progress, Request, take_message};
+use ferrolite_wire::{ErrorCode, Header, Progress, Request, outcome, take_message};
 
 use super::heartbeats::Heartbeats;
 use super::request_memory::{Arriving, Message};
@@ -64,6 +64,7 @@ pub(super) struct Inbox {
     turn: Option<Turn>,
     /// The queued requests may be waiting for this client, so its own do not queue.
     pub(super) blocks_others: bool,
+    pub(super) wants_horizons: bool,
     account: Account,
     limit_bytes: u64,
     is_admitted: bool,
@@ -90,6 +91,7 @@ impl Inbox {
             arriving: None,
             turn: None,
             blocks_others: false,
+            wants_horizons: false,
             account,
             limit_bytes,
             is_admitted: false,
@@ -217,6 +219,7 @@ impl Inbox {
             return self.continue_large(arriving, is_ahead);
         }
         self.check_size()?;
+        self.wants_horizons |= self.buffer.starts_with(outcome::REQUEST);
         let free_bytes = match self.waiting.len() {
             0 | 1 => KEPT_BYTES,
             _ => TINY_BYTES,

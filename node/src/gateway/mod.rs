@@ -23,6 +23,7 @@ mod heartbeats;
 mod idle_timeouts;
 mod import;
 mod inbox;
+mod outcomes;
 mod output;
 mod polling;
 mod raft_metrics;
@@ -41,6 +42,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use ferrolite_memory::Purpose;
 use ferrolite_socket::{MemoryStream, Socket, Transport};
+use ferrolite_wire::outcome::{Horizon, Ticket};
 use ferrolite_wire::state_report::{OPEN_FLAGS, StateReport};
 use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, heartbeat};
 use tokio::time::{Instant, Sleep};
@@ -136,12 +138,19 @@ async fn serve_connection(
         is_idle: true,
     };
     while let Some(message) = connection.next_authorized(&mut inbox, &mut watch).await {
+        if let Ok(message) = &message
+            && let Some(ticket) = Ticket::decode(message.header, &message.body)
+        {
+            connection.ticket = Some(ticket);
+            continue;
+        }
         let Some(_running) = context.shutdown.admit() else {
             break;
         };
         notice.is_idle = false;
         if matches!(&message, Ok(it) if heartbeat::is_request(it.header, &it.body)) {
             heartbeats.enable(senders);
+            connection.horizon = inbox.wants_horizons.then(Horizon::default);
         }
         // Pinned first, because `select!` would copy this large future.
         let answer = pin!(connection.answer(message, &mut watch));
@@ -207,6 +216,10 @@ struct Connection {
     closes_silently: bool,
     /// Whether the client has requested [state reports](ferrolite_wire::state_report).
     reports_state: bool,
+    /// The last one that was sent, if the client has requested them.
+    horizon: Option<Horizon>,
+    /// The ticket of the next or current request.
+    ticket: Option<Ticket>,
     /// The current request is a script of which a statement may have committed.
     has_committed: bool,
     /// Set if the client is go-dqlite's driver.
@@ -252,6 +265,8 @@ impl Connection {
             revoked: None,
             closes_silently: false,
             reports_state: false,
+            horizon: None,
+            ticket: None,
             has_committed: false,
             go_transaction: None,
             functions: None,
@@ -287,6 +302,11 @@ impl Connection {
             Err(failure) => Err(failure),
         };
         drop(charge);
+        if self.ticket.take().is_some() {
+            for database in &mut self.databases {
+                database.release_claim();
+            }
+        }
         self.note_users(database).await;
         let mut end = None;
         if let Err(failure) = answered {
@@ -336,6 +356,9 @@ impl Connection {
         self.allow(&request).await?;
         if let Some(dependency) = self.dependency_of(&request).await? {
             *watch = self.watch(Some(dependency));
+        }
+        if let (Some(ticket), Some(db)) = (self.ticket, deletion::database_of(&request)) {
+            self.database(db)?.claim(ticket)?;
         }
         self.execute_until_revoked(request, watch).await
     }
@@ -404,6 +427,7 @@ impl Connection {
                 self.interrupts.answered();
                 Response::Empty
             }
+            Request::Resolve { db, ticket } => self.resolve(db, ticket).await?,
             Request::Dump { name } => return self.dump(name).await,
             Request::Import {
                 name,
@@ -450,6 +474,7 @@ impl Connection {
     }
 
     fn report_state(&mut self, has_failed: bool) {
+        self.report_horizon();
         if self.reports_state {
             self.out.push_report(StateReport {
                 in_transaction: !self.databases.iter().all(ClientDatabase::is_autocommit),
@@ -514,6 +539,7 @@ impl Connection {
     }
 
     async fn query(&mut self, db: u64, text: Text, params: Vec<Value>) -> Result<(), Failure> {
+        self.report_horizon();
         let database = find(&mut self.databases, db)?;
         database.expect_alone(&text).await?;
         database

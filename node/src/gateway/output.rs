@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use ferrolite_memory::{Account, Charge, Purpose};
 use ferrolite_socket::Transport;
+use ferrolite_wire::outcome::Horizon;
 use ferrolite_wire::state_report::StateReport;
 use ferrolite_wire::{ErrorCode, Response};
 use tokio::sync::mpsc;
@@ -61,6 +62,10 @@ impl Output {
 
     pub(super) fn push_report(&mut self, report: StateReport) {
         self.buffer.extend_from_slice(&report.encode());
+    }
+
+    pub(super) fn push_horizon(&mut self, horizon: Horizon) {
+        horizon.encode(&mut self.buffer);
     }
 
     /// Starts the response to the next request.

@@ -113,6 +113,7 @@ impl RowFormat for Messages {
             if let Some(batch) = encoder.take_ready() {
                 sink.take(charged(session, batch)?)?;
             }
+            session.record_row(&cached.statement, &kinds);
             step = session.sql.step(&mut cached.statement)?;
         }
         let last = encoder.finish().map_err(|error| too_big(&error))?;

@@ -89,6 +89,7 @@ impl NodeCore {
             registry,
             peer_versions: Default::default(),
             drain: Default::default(),
+            claims: Arc::default(),
             vitals: Default::default(),
             spare_inbox: Default::default(),
             checks_addresses: Default::default(),

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use ferrolite_consensus::{Change, Index, NodeId, Role};
 use ferrolite_wal::frames::Transition;
@@ -32,7 +33,7 @@ use crate::storage::pages::{Encoder, SmallTransaction};
 const PARTS_PER_BATCH: usize = 2;
 const MAX_BATCHES_IN_FLIGHT: usize = 2;
 /// How long a client waits for a database that is being reopened before it gets `SQLITE_BUSY`.
-const REOPEN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Waits until the oldest of these batches is committed.
 fn wait_for_first(in_flight: &mut VecDeque<oneshot::Receiver<()>>) -> Result<(), Error> {
@@ -97,7 +98,17 @@ impl Handle {
         self.io_watchdog.occupy()
     }
 
-    async fn ask(
+    /// The time since a change of the leader. `None` in the term of the cluster's first leader.
+    #[cfg(feature = "http")]
+    pub(crate) fn time_since_leader_change(&self) -> Option<Duration> {
+        /// A cluster is bootstrapped in term 1.
+        const FIRST_LEADERS_TERM: u64 = 2;
+        let status = self.status.borrow();
+        let elapsed_ms = self.lease.now_ms().saturating_sub(status.term_began_ms);
+        (status.term > FIRST_LEADERS_TERM).then(|| Duration::from_millis(elapsed_ms))
+    }
+
+    pub(super) async fn ask(
         &self,
         event: impl FnOnce(oneshot::Sender<Result<(), Error>>) -> Event,
     ) -> Result<(), Error> {
@@ -160,8 +171,9 @@ impl Handle {
         database: &Arc<LiveDatabase>,
         transaction: &TakenTransaction,
         user: Option<&Arc<str>>,
+        receipts: Vec<u8>,
     ) {
-        if let Err(error) = self.try_submit(database, transaction, user) {
+        if let Err(error) = self.try_submit(database, transaction, user, receipts) {
             // The engine has committed a transaction that will never be in the log. Treat that as an engine failure.
             database.commits.refuse_from(transaction.number);
             // If leadership was lost, the database is already closed.
@@ -176,6 +188,7 @@ impl Handle {
         database: &Arc<LiveDatabase>,
         transaction: &TakenTransaction,
         user: Option<&Arc<str>>,
+        receipts: Vec<u8>,
     ) -> Result<(), Error> {
         let user = user.filter(|_| self.logs_users(&database.name));
         let id = self.store.next_transaction();
@@ -199,6 +212,7 @@ impl Handle {
                 page_size: transaction.page_size,
                 pages,
                 user: user.cloned(),
+                receipts,
             })
         } else {
             let mut encoder = Encoder::new(&database.name, transaction.page_size, id)?
@@ -227,6 +241,7 @@ impl Handle {
                 transaction.db_size,
                 Transition { from, to },
                 user.map(|user| &**user),
+                &receipts,
             ))
         };
         *tracked = Some(state);
@@ -266,7 +281,7 @@ impl Handle {
         self.upgrade_gate.apply(std::slice::from_ref(&database));
         if let Some((lock, transactions)) = changed {
             for transaction in &transactions {
-                self.submit(&database, transaction, None);
+                self.submit(&database, transaction, None, Vec::new());
             }
             drop(lock);
             self.driver.drive();

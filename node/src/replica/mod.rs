@@ -30,6 +30,7 @@
 
 mod actions;
 mod apply;
+pub(crate) mod claims;
 mod connections;
 mod deletion;
 mod divergence;
@@ -43,6 +44,7 @@ mod leadership;
 pub(crate) mod lease;
 mod membership;
 pub(crate) mod node_state;
+mod outcomes;
 mod propose;
 mod purge_deleted;
 mod reopening;

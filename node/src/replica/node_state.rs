@@ -12,6 +12,7 @@ use crate::databases::upgrade_gate::UpgradeGate;
 use crate::journal::Journal;
 use crate::messages::versions::PeerVersions;
 use crate::replica::SpareInbox;
+use crate::replica::claims::Claims;
 use crate::replica::drain::Drain;
 use crate::replica::lease::Lease;
 use crate::replica::vitals::Vitals;
@@ -35,6 +36,7 @@ pub(crate) struct NodeState {
     pub(crate) lease: Arc<Lease>,
     /// The sessions that a planned handover waits for.
     pub(crate) drain: Drain,
+    pub(crate) claims: Arc<Claims>,
     pub(crate) spare_inbox: SpareInbox,
     pub(crate) vitals: Vitals,
     /// The row changes of databases with change data capture.

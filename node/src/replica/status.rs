@@ -81,6 +81,9 @@ impl Replica {
                 || known != leader
                 || members_changed
                 || status.halted != *halted;
+            if status.term != term {
+                status.term_began_ms = self.node.lease.now_ms();
+            }
             if changed {
                 status.term = term;
                 status.leads = leads;

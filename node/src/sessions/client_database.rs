@@ -41,7 +41,7 @@ use ferrolite_memory::Charge;
 use ferrolite_sql::{ClientState, Functions};
 use ferrolite_sql_text::transaction::Savepoints;
 use ferrolite_users::Level;
-use ferrolite_wire::ErrorCode;
+use ferrolite_wire::{ErrorCode, outcome};
 
 pub(crate) use self::open::{Create, OpenOptions, require_database, wait_until_serving};
 pub(super) use self::placeholder::UNUSED_LOG_BYTES;
@@ -54,6 +54,7 @@ use super::statements::Statements;
 use super::text::Text;
 use crate::databases::live::{DeletionWatch, LiveDatabase};
 use crate::metrics::Client;
+use crate::replica::claims::Claim;
 use crate::replica::drain::Ticket;
 use crate::replica::handle::Handle;
 use crate::scheduling::erased::{Outcome, downcast};
@@ -95,6 +96,8 @@ pub(crate) struct ClientDatabase {
     /// Delays a planned [`handover`] while a statement, a request or a transaction is in progress.
     ticket: Option<Ticket>,
     keeps_ticket: bool,
+    /// Set while a request runs whose [outcome] can be resolved.
+    pub(crate) claim: Option<Arc<Claim>>,
     attachments: attachments::Attachments,
     /// Covers the handle and its session.
     charge: Charge,
@@ -133,6 +136,20 @@ impl ClientDatabase {
             session.user.clone_from(&user);
         }
         self.user = user;
+    }
+
+    /// Runs the following statements as one request with this ticket, which ends with [`release_claim`](Self::release_claim).
+    pub(crate) fn claim(&mut self, ticket: outcome::Ticket) -> Result<(), Failure> {
+        let stale = || Failure::new(ErrorCode::IOERR_NOT_LEADER, outcome::STALE_TICKET);
+        self.claim = Some(self.handle.claim(ticket).ok_or_else(stale)?);
+        Ok(())
+    }
+
+    pub(crate) fn release_claim(&mut self) -> Option<Arc<Claim>> {
+        if let SessionState::Open(session) = &mut self.state {
+            session.claim = None;
+        }
+        self.claim.take()
     }
 
     /// Sets the functions of later statements, unless they are the current ones.

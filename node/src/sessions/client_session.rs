@@ -22,6 +22,7 @@ mod rows;
 mod shared_reads;
 mod sole_client;
 mod transaction;
+mod transcript;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -47,6 +48,7 @@ use super::statements::{CachedStatement, Cost, Statements};
 use super::text::Text;
 use crate::databases::follower_reads::Attached;
 use crate::databases::live::{LiveDatabase, Opening};
+use crate::replica::claims::Claim;
 use crate::replica::handle::Handle;
 use crate::scheduling::permits::Permit;
 use crate::scheduling::working::Working;
@@ -91,6 +93,8 @@ pub(crate) struct ClientSession {
     pub(super) refuses_writes: bool,
     /// The user name that the change feed reports.
     pub(super) user: Option<Arc<str>>,
+    /// Set while a request with a ticket runs.
+    pub(super) claim: Option<Arc<Claim>>,
     /// The last statement and its transaction were read-only.
     pub(super) only_read: bool,
     /// The first query of the latest transaction that began with one, and whether that transaction has tried to write.
@@ -228,6 +232,7 @@ impl ClientSession {
             has_own_functions: false,
             refuses_writes: true,
             user: None,
+            claim: None,
             only_read: true,
             opening: None,
             wrote_after_reading: false,
@@ -393,6 +398,9 @@ impl ClientSession {
             result = Err(restart);
         }
         let next_slice = cached.statement.next_slice();
+        if matches!(result, Ok(Ok(_))) && next_slice.is_none() {
+            self.record_success(&mut cached.statement, before.1);
+        }
         let sheds = next_slice.is_none() && self.should_shed(&cached, result.as_ref().err());
         match sheds {
             true => self.shed(text, cached),

@@ -50,7 +50,7 @@ pub(crate) struct Export {
     snapshot: snapshots::HeldSnapshot,
     store: Arc<Store>,
     /// Set for a stale export, which may run on a follower.
-    _database: Option<ClientDatabase>,
+    _database: Option<Arc<ClientDatabase>>,
 }
 
 /// A batch of consecutive pages.
@@ -132,7 +132,7 @@ impl Export {
             page_size: handle.store.page_size,
             snapshot,
             store: Arc::clone(&handle.store),
-            _database: Some(client_database),
+            _database: Some(Arc::new(client_database)),
         })
     }
 
@@ -167,15 +167,22 @@ impl Export {
     /// Streams all pages to a client, with backpressure. The header is set to rollback journal mode, so that the file opens
     /// anywhere.
     pub(crate) async fn send(self, client: &mut impl PageSink) -> Result<(), Failure> {
-        self.stream(client, true).await
+        Arc::new(self).stream(client, true).await
     }
 
     /// Like [`send`](Self::send), but leaves the header as it is.
-    pub(crate) async fn send_unmodified(self, client: &mut impl PageSink) -> Result<(), Failure> {
+    pub(crate) async fn send_unmodified(
+        self: Arc<Self>,
+        client: &mut impl PageSink,
+    ) -> Result<(), Failure> {
         self.stream(client, false).await
     }
 
-    async fn stream(self, client: &mut impl PageSink, ends_wal_mode: bool) -> Result<(), Failure> {
+    async fn stream(
+        self: Arc<Self>,
+        client: &mut impl PageSink,
+        ends_wal_mode: bool,
+    ) -> Result<(), Failure> {
         // Beside the queued batches, one is being read and one is being sent.
         let bytes = usize::try_from(self.len_bytes()).unwrap_or(usize::MAX);
         let bytes = bytes.min((READY_PARTS + 2) * PART_BYTES);
@@ -185,16 +192,13 @@ impl Export {
             .account
             .reserve(Purpose::Responses, bytes)?;
         charge.settle(bytes);
-        let Self {
-            copy,
-            page_size,
-            snapshot,
-            store,
-            _database,
-            index: _,
-        } = self;
+        let (snapshot, store, _database) = (
+            self.snapshot.clone(),
+            Arc::clone(&self.store),
+            self._database.clone(),
+        );
         let (parts, mut ready) = mpsc::channel(READY_PARTS);
-        let reading = read_all(copy, page_size, ends_wal_mode, parts);
+        let reading = read_all(self, ends_wal_mode, parts);
         let (read, sent) = tokio::join!(reading, async {
             let mut sent = Ok(());
             while let Some(pages) = ready.recv().await {
@@ -260,20 +264,20 @@ pub(crate) fn read_whole(
 
 /// Streams all pages of a snapshot. It holds no thread while it waits for the client.
 async fn read_all(
-    mut copy: PageSnapshot,
-    page_size: u32,
+    export: Arc<Export>,
     ends_wal_mode: bool,
     parts: mpsc::Sender<Pages>,
 ) -> Result<Result<(), ferrolite_sql::Error>, Failure> {
     let mut first = 1;
-    while first <= copy.pages() {
-        let read = move || (read_part(&copy, page_size, ends_wal_mode, first), copy);
-        let (read, returned) = run_blocking(read).await?;
-        let (pages, next) = read?;
+    while first <= export.copy.pages() {
+        let export = Arc::clone(&export);
+        let (pages, next) =
+            run_blocking(move || read_part(&export.copy, export.page_size, ends_wal_mode, first))
+                .await??;
         if parts.send(pages).await.is_err() {
             return Ok(Err(ferrolite_sql::Error::Interrupted));
         }
-        (copy, first) = (returned, next);
+        first = next;
     }
     Ok(Ok(()))
 }

@@ -86,7 +86,7 @@ impl Failure {
     }
 
     /// Adapts the failure for a statement that certainly had no effect.
-    pub(super) fn unchanged(&self) -> Self {
+    pub(crate) fn unchanged(&self) -> Self {
         if self.code == ErrorCode::IOERR_LEADERSHIP_LOST {
             Self::not_leader()
         } else {

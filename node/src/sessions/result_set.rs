@@ -257,6 +257,7 @@ impl<const IS_FINITE: bool> RowFormat for Values<IS_FINITE> {
             if part.bytes > session.thresholds.batch_bytes {
                 sink.take(std::mem::take(&mut part).settled())?;
             }
+            session.record_row(&cached.statement, &[]);
             step = session.sql.step(&mut cached.statement)?;
         }
         let mut done = ExecSummary::of(&cached.statement, session.sql.counters());

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use ferrolite_users::Level;
+use ferrolite_wire::outcome::{Outcome, Ticket};
 use ferrolite_wire::{Header, Response, Value, decode_response};
 use tokio::time::Instant;
 
@@ -137,6 +138,34 @@ impl Session {
     pub async fn execute(&mut self, sql: &str, params: Vec<Value>) -> Result<i64, Refused> {
         let effect = self.database.exec_text(sql, params).await?;
         Ok(effect.rows_affected)
+    }
+
+    /// Like [`execute`](Self::execute), for a request with a ticket.
+    ///
+    /// # Errors
+    /// Returns the failure that a client would receive.
+    pub async fn execute_with_ticket(&mut self, sql: &str, ticket: Ticket) -> Result<i64, Refused> {
+        self.database.claim(ticket)?;
+        let result = self.execute(sql, Vec::new()).await;
+        self.database.release_claim();
+        result
+    }
+
+    /// Returns a ticket for the next request.
+    #[must_use]
+    pub fn ticket(&self, token: u128) -> Ticket {
+        Ticket {
+            horizon: self.database.handle.horizon(),
+            token,
+        }
+    }
+
+    /// Does what RESOLVE does. Returns `None` if the client should ask again.
+    pub async fn resolve(&self, ticket: Ticket) -> Option<Outcome> {
+        self.database
+            .handle
+            .resolve(&self.database.name, ticket)
+            .await
     }
 
     /// Runs a query and returns its rows, as QUERY_SQL does.

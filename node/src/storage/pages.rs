@@ -111,6 +111,7 @@ pub(crate) struct SmallTransaction {
     pub(crate) transition: Option<Transition>,
     /// The committing user, for change data capture.
     pub(crate) user: Option<Arc<str>>,
+    pub(crate) receipts: Vec<u8>,
 }
 
 /// An encoded [`SmallTransaction`]: its entry, and the images that can be the bases of later deltas.
@@ -171,10 +172,10 @@ impl SmallTransaction {
             };
             logged.push((page.page_no, image));
         }
-        let writer = self
-            .transition
-            .into_iter()
-            .fold(writer, PartWriter::with_transition);
+        let writer = self.transition.into_iter().fold(
+            writer.with_receipts(&self.receipts),
+            PartWriter::with_transition,
+        );
         let encoded = Encoded {
             first_part: 0,
             payloads: vec![writer.finish_for(db_size, self.user.as_deref())],
@@ -252,9 +253,11 @@ impl Encoder {
         db_size: u32,
         transition: Transition,
         user: Option<&str>,
+        receipts: &[u8],
     ) -> Encoded {
         let last = self
             .writer
+            .with_receipts(receipts)
             .with_transition(transition)
             .finish_for(db_size, user);
         self.ready.payloads.push(last);

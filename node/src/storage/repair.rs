@@ -225,6 +225,7 @@ mod tests {
         reach: Option<u64>,
     ) -> Bytes {
         let small = SmallTransaction {
+            receipts: Vec::new(),
             id: TransactionId(1, index),
             page_size: PAGE,
             pages: vec![StagedPage {

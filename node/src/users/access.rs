@@ -39,6 +39,7 @@ impl<'r> Need<'r> {
             Request::Prepare { db, .. }
             | Request::ExecSql { db, .. }
             | Request::QuerySql { db, .. }
+            | Request::Resolve { db, .. }
             | Request::Run { db, .. } => Self::Opened(*db),
             Request::Exec { db, .. } | Request::Query { db, .. } => Self::Opened((*db).into()),
             Request::Open { name, .. }

@@ -24,6 +24,7 @@ mod process;
 mod progress;
 mod protection;
 mod readiness;
+mod rebuilds;
 mod replicas;
 mod session;
 mod webhook;

@@ -13,6 +13,7 @@ use ferrolite_http::{
     Subscription, Upload,
 };
 use ferrolite_wire::ErrorCode;
+use ferrolite_wire::outcome::{Horizon, Outcome, Ticket};
 
 use super::gate::HttpCaller;
 use super::overview::History;
@@ -267,11 +268,19 @@ impl Node for NodeAdapter {
         files::export(self.context(), database, reads, file).await
     }
 
+    fn horizon(&self) -> Option<Horizon> {
+        Some(self.context().handle.horizon())
+    }
+
+    async fn resolve(&self, database: &str, ticket: Ticket) -> Option<Outcome> {
+        self.context().handle.resolve(database, ticket).await
+    }
+
     async fn replica_generation(&self, database: &str, may_create: bool) -> Result<u32, Failure> {
         check_name(database)?;
         Box::pin(self.replicas.generation(database, may_create))
             .await
-            .map_err(http_failure)
+            .map_err(|it| http_failure(it.unchanged()))
     }
 
     async fn replica_export(
@@ -282,7 +291,7 @@ impl Node for NodeAdapter {
     ) -> Result<(), Failure> {
         let snapshot = Box::pin(self.replicas.start_of(database, generation)).await;
         files::export_for_replica(
-            snapshot.map_err(http_failure)?,
+            snapshot.map_err(|it| http_failure(it.unchanged()))?,
             self.context().page_size,
             file,
         )
@@ -297,7 +306,7 @@ impl Node for NodeAdapter {
     ) -> Result<ReplicaFrames, Failure> {
         Box::pin(self.replicas.frames(database, generation, frames))
             .await
-            .map_err(http_failure)
+            .map_err(|it| http_failure(it.unchanged()))
     }
 
     async fn changes(

@@ -9,11 +9,13 @@ use ferrolite_http::{
 };
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
+use ferrolite_wire::outcome::Ticket;
 use tokio::task::coop::consume_budget;
 
 use super::missing_table;
 use super::permit::level;
 use super::pool::{Pool, PooledSession};
+use super::rebuilds::Intent;
 use crate::context::Context;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::failure;
@@ -33,6 +35,9 @@ pub(super) struct WebSession {
     is_busy: bool,
     /// The fatal error after which no statement may run.
     ended: Option<Failure>,
+    /// The ticket of the current request, until it is claimed.
+    ticket: Option<Ticket>,
+    foreign_keys: Intent,
 }
 
 /// A longer error message is truncated. It can quote SQL or a value, and a response can repeat it for each statement.
@@ -103,6 +108,8 @@ impl WebSession {
             pool: Arc::clone(pool),
             is_busy: false,
             ended: None,
+            ticket: None,
+            foreign_keys: Intent::None,
         })
     }
 
@@ -179,6 +186,8 @@ impl Drop for WebSession {
             return;
         };
         kept.database.keep_ticket(false);
+        kept.database.release_claim();
+        self.pool.rebuilds.close(&kept, self.foreign_keys);
         if !self.is_busy && self.ended.is_none() && kept.database.reset_for_reuse() {
             self.pool.keep(kept);
         } else {
@@ -241,6 +250,10 @@ impl Session for WebSession {
         // Small statements never wait, so a long batch would otherwise not notice a revocation.
         consume_budget().await;
         self.database()?;
+        if let Some(ticket) = self.ticket {
+            self.database()?.claim(ticket).map_err(http_failure)?;
+            self.ticket = None;
+        }
         if let Some(kept) = &self.kept {
             kept.interrupts.forget();
         }
@@ -256,11 +269,20 @@ impl Session for WebSession {
         };
         // Remains set if this future is dropped.
         self.is_busy = true;
+        let dropped = (self.kept.as_ref()).and_then(|kept| {
+            self.pool
+                .rebuilds
+                .examine(kept, &mut self.foreign_keys, rest)
+        });
+        let mut skips_actions = false;
         let database = self.database_for(rest, extent)?;
         let ran = async {
             database.leave_placeholder_for(&text).await?;
             if alone {
                 database.expect_alone(&text).await?;
+            }
+            if let Some(dropped) = dropped {
+                skips_actions = Box::pin(dropped.prepare(database)).await?;
             }
             if reader.rows.accepts_infinity() {
                 database
@@ -273,6 +295,14 @@ impl Session for WebSession {
             }
         };
         let ran = ran.await;
+        if skips_actions
+            && database
+                .session()
+                .map(|it| it.sql.enforce_foreign_keys(true))
+                .is_err()
+        {
+            self.ended = Some(http_failure(failure::Failure::not_leader()));
+        }
         self.is_busy = false;
         if let Err(failure) = ran {
             return Err(self.note(failure).await);
@@ -337,7 +367,12 @@ impl Session for WebSession {
     fn suspend(&mut self) {
         if let Some(kept) = &mut self.kept {
             kept.database.keep_ticket(false);
+            kept.database.release_claim();
         }
+    }
+
+    fn set_ticket(&mut self, ticket: Option<Ticket>) {
+        self.ticket = ticket;
     }
 
     fn in_transaction(&self) -> bool {

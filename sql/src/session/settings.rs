@@ -72,6 +72,11 @@ impl Session {
         settings
     }
 
+    /// Like `PRAGMA foreign_keys`, but also takes effect inside a transaction.
+    pub fn enforce_foreign_keys(&self, is_on: bool) {
+        self.connection.set_foreign_keys_enabled(is_on);
+    }
+
     /// Returns `PRAGMA cache_size` in pages.
     #[must_use]
     pub fn max_cached_pages(&self) -> usize {

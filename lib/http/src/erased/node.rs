@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_memory::Account;
+use ferrolite_wire::outcome::{Horizon, Outcome, Ticket};
 use futures_util::TryFutureExt;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -36,6 +37,8 @@ object_safe!(DynNode: Sync for Node {
     fn is_proxy(&self) -> bool { Node::is_proxy(self) }
     fn statements(&self) -> Vec<StatementStats> { Node::statements(self) }
     fn attached_activity(&self) -> AttachedActivity { Node::attached_activity(self) }
+    fn horizon(&self) -> Option<Horizon> { Node::horizon(self) }
+    fn resolve<'a>(&'a self, database: &'a str, ticket: Ticket) -> Boxed<'a, Option<Outcome>> { Box::pin(Node::resolve(self, database, ticket)) }
     fn remove(&self, member: u64) -> Fallible<'_> { Box::pin(Node::remove(self, member)) }
     fn force_remove(&self, member: u64) -> Fallible<'_> { Box::pin(Node::force_remove(self, member)) }
     fn transfer(&self, to: Option<u64>) -> Fallible<'_> { Box::pin(Node::transfer(self, to)) }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use ferrolite_wire::outcome::Ticket;
+
 use super::sinks::{AnyRows, DynRows};
 use super::{Fallible, object_safe};
 use crate::{Description, ExecSummary, Failure, Interrupter, Permit, Rows, Session, Statement};
@@ -22,6 +24,7 @@ object_safe!(DynSession for Session {
     fn renew(&mut self, permit: &Permit) { Session::renew(self, permit) }
     fn prepare_to_write(&mut self) -> Fallible<'_> { Box::pin(Session::prepare_to_write(self)) }
     fn set_busy_timeout(&mut self, timeout: Duration) -> Fallible<'_> { Box::pin(Session::set_busy_timeout(self, timeout)) }
+    fn set_ticket(&mut self, ticket: Option<Ticket>) { Session::set_ticket(self, ticket) }
     fn suspend(&mut self) { Session::suspend(self) }
     fn in_transaction(&self) -> bool { Session::in_transaction(self) }
     fn contention(&self) -> Box<dyn Fn() -> bool + Send + Sync> { Session::contention(self) }
@@ -51,6 +54,10 @@ impl Session for AnySession {
 
     async fn set_busy_timeout(&mut self, timeout: Duration) -> Result<(), Failure> {
         self.0.set_busy_timeout(timeout).await
+    }
+
+    fn set_ticket(&mut self, ticket: Option<Ticket>) {
+        self.0.set_ticket(ticket);
     }
 
     fn suspend(&mut self) {

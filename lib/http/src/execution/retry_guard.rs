@@ -3,50 +3,163 @@
 //! Whether a request [only reads](crate::execution::read_only) is decided from its SQL. But `SELECT nextval('s')` advances a
 //! sequence, and a view can hide that call. The wrapper therefore records when a query turns out to write, and forbids
 //! all writes in a request that is resent after its response was lost.
+//!
+//! In the replay of a request that has committed, the statements up to the commit do not run, but return their logged results.
 
-use ferrolite_wire::ErrorCode;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use ferrolite_sql_text::lexer::significant_bytes;
+use ferrolite_sql_text::{Parameters, statements};
+use ferrolite_wire::outcome::{Step, Ticket};
+use ferrolite_wire::{ErrorCode, Value};
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
-use std::time::Duration;
+use parking_lot::Mutex;
 
 use crate::access::AccessLevel;
 use crate::execution::read_only::is_query;
 use crate::execution::script_progress::Observer;
-use crate::node::{Description, ExecSummary, Failure, Interrupter, Rows, Session, Statement};
+use crate::forward::tickets::{self, TICKET};
+use crate::node::{
+    Column, Description, ExecSummary, Failure, Interrupter, ResultHeader, Rows, Session, Statement,
+};
 use crate::permit::Permit;
 
 /// Marks a request that is sent again although an earlier attempt may have been executed.
 pub(crate) const RESENT: HeaderName = HeaderName::from_static("x-ferrolite-resent");
 
-/// Whether a request has the header [`RESENT`].
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Resent(bool);
+type Steps = Vec<(Step, Vec<Value>)>;
 
-impl Resent {
+/// One attempt of a request. Its session shares it with the service.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Attempt {
+    is_resent: bool,
+    pub(crate) ticket: Option<Ticket>,
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    is_unknown: AtomicBool,
+    /// The results that remain to be replayed, the next one last.
+    replay: Mutex<Option<Steps>>,
+}
+
+impl Attempt {
     pub(crate) fn of(headers: &HeaderMap) -> Self {
-        Self(headers.contains_key(RESENT))
+        Self {
+            is_resent: headers.contains_key(RESENT),
+            ticket: tickets::ticket(headers, TICKET),
+            shared: Arc::default(),
+        }
     }
+
+    pub(crate) fn replay(&self, mut steps: Steps) {
+        steps.reverse();
+        *self.shared.replay.lock() = Some(steps);
+    }
+
+    pub(crate) fn is_replay(&self) -> bool {
+        self.shared.replay.lock().is_some()
+    }
+
+    /// Whether the response so far does not tell what has been committed.
+    pub(crate) fn is_unknown(&self) -> bool {
+        self.shared.is_unknown.load(Ordering::Relaxed)
+            || self
+                .shared
+                .replay
+                .lock()
+                .as_ref()
+                .is_some_and(|it| !it.is_empty())
+    }
+}
+
+fn unknown() -> Failure {
+    Failure::new(
+        ErrorCode::IOERR_LEADERSHIP_LOST,
+        "leadership lost: whether the request took effect is unknown",
+    )
 }
 
 /// See the [module](self).
 pub(crate) struct RetryGuard<S> {
     session: S,
-    resent: Resent,
+    pub(crate) attempt: Attempt,
     has_hidden_write: bool,
+    /// The transaction of a replay is open.
+    pub(crate) replays_transaction: bool,
 }
 
-impl<S> RetryGuard<S> {
-    pub(crate) fn new(session: S, resent: Resent) -> Self {
+impl<S: Session> RetryGuard<S> {
+    pub(crate) fn new(mut session: S, attempt: Attempt) -> Self {
+        session.set_ticket(attempt.ticket);
         Self {
             session,
-            resent,
+            attempt,
             has_hidden_write: false,
+            replays_transaction: false,
         }
     }
 
     /// The session continues with another request.
-    pub(crate) fn begin_request(&mut self, resent: Resent) {
-        (self.resent, self.has_hidden_write) = (resent, false);
+    pub(crate) fn begin_request(&mut self, attempt: Attempt) {
+        self.session.set_ticket(attempt.ticket);
+        (self.attempt, self.has_hidden_write) = (attempt, false);
+    }
+
+    async fn replay(
+        &mut self,
+        mut statement: Statement,
+        rows: &mut impl Rows,
+    ) -> Result<ExecSummary, Failure> {
+        let sql = statement.sql.get(statement.at..).unwrap_or_default();
+        let next = self
+            .attempt
+            .shared
+            .replay
+            .lock()
+            .as_mut()
+            .and_then(Vec::pop);
+        let (step, values) = match next {
+            Some(next) if next.0.sql_bytes == significant_bytes(sql) => next,
+            // Some clients follow each statement with such a query. Others could depend on the lost session.
+            None if sql.eq_ignore_ascii_case("SELECT 1") => {
+                statement.extent = AccessLevel::Reads;
+                return self.session.run(statement, rows).await;
+            }
+            _ => return Err(unknown()),
+        };
+        let mut each = statements(sql);
+        let own = each.next().unwrap_or_default();
+        let done = ExecSummary {
+            changes: step.rows_affected(),
+            last_rowid: step.last_insert_id,
+            parameters: Parameters::of(own).count(),
+            next: each
+                .next()
+                .map(|next| next.as_ptr().addr() - statement.sql.as_ptr().addr()),
+        };
+        self.replays_transaction = step.in_transaction;
+        let columns = step
+            .columns
+            .into_iter()
+            .map(|(name, declared, table)| Column {
+                name,
+                declared,
+                table,
+            });
+        rows.begin(&ResultHeader {
+            columns: columns.collect(),
+            is_readonly: step.only_reads,
+            is_explain: false,
+        });
+        if !values.is_empty() {
+            rows.take(values).await?;
+        }
+        Ok(done)
     }
 
     /// Whether a query of the current request may have written.
@@ -61,9 +174,18 @@ impl<S: Session> Session for RetryGuard<S> {
         mut statement: Statement,
         rows: &mut impl Rows,
     ) -> Result<ExecSummary, Failure> {
+        if self.attempt.is_replay() {
+            return Box::pin(self.replay(statement, rows)).await.map_err(|_| {
+                self.attempt
+                    .shared
+                    .is_unknown
+                    .store(true, Ordering::Relaxed);
+                unknown()
+            });
+        }
         let may_hide_write = statement.extent > AccessLevel::Reads
             && is_query(statement.sql.get(statement.at..).unwrap_or_default());
-        let is_restricted = may_hide_write && self.resent.0;
+        let is_restricted = may_hide_write && self.attempt.is_resent;
         if is_restricted {
             statement.extent = AccessLevel::Reads;
         }
@@ -71,14 +193,17 @@ impl<S: Session> Session for RetryGuard<S> {
         let ran = self.session.run(statement, &mut rows).await;
         let ran = ran.map_err(|failure| {
             if is_restricted && failure.code == ErrorCode::READONLY {
-                let message = "leadership lost: whether the request took effect is unknown";
-                Failure::new(ErrorCode::IOERR_LEADERSHIP_LOST, message)
+                unknown()
             } else {
                 failure
             }
         });
         let is_unknown =
             matches!(&ran, Err(failure) if failure.code == ErrorCode::IOERR_LEADERSHIP_LOST);
+        self.attempt
+            .shared
+            .is_unknown
+            .fetch_or(is_unknown, Ordering::Relaxed);
         self.has_hidden_write |= may_hide_write && (rows.writes || is_unknown);
         ran
     }
@@ -107,7 +232,7 @@ impl<S: Session> Session for RetryGuard<S> {
     }
 
     fn in_transaction(&self) -> bool {
-        self.session.in_transaction()
+        self.replays_transaction || self.session.in_transaction()
     }
 
     fn contention(&self) -> Box<dyn Fn() -> bool + Send + Sync> {

@@ -3,6 +3,7 @@
 pub(crate) mod keepalive;
 mod losses;
 mod pool;
+pub(crate) mod tickets;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use self::keepalive::Keepalives;
 pub(crate) use self::losses::Losses;
 use self::losses::{Attempt, Sent};
 use self::pool::{ConnectionPool, PooledConnection};
+use self::tickets::Ticketing;
 use crate::access::{Rights, unauthorized};
 use crate::body::Body;
 use crate::compatibility::Tenant;
@@ -147,10 +149,12 @@ impl Forwarder {
         node: &Arc<dyn DynNode>,
         leader: u64,
         sender: &Sender,
-        request: Request<Body>,
+        mut request: Request<Body>,
         losses: &mut Losses,
+        ticketing: &mut Ticketing,
     ) -> Result<Response<Body>, Refusal> {
         let link = self.connect(&**node, leader).await?;
+        ticketing.apply(link.horizon, request.headers_mut())?;
         self.send_recording(node, link, sender, request, losses)
             .await
     }
@@ -262,8 +266,9 @@ impl Forwarder {
             link = self.connect(node, link.member).await?;
             *sent = Sent::now(&link.last_heard);
         };
-        self.pool.keep(link);
         let mut response = response.map(Body::Forwarded);
+        link.horizon = tickets::take_horizon(response.headers_mut());
+        self.pool.keep(link);
         for header in &HOP_BY_HOP {
             response.headers_mut().remove(header);
         }
@@ -304,6 +309,13 @@ impl Forwarder {
         let answer = answer.map_err(|error| lost(&error))?.to_bytes();
         Err(Refusal::new(status, String::from_utf8_lossy(&answer)))
     }
+}
+
+/// Reads the whole body of a forwarded response, so that the request can be repeated if its leader fails meanwhile.
+pub(crate) async fn buffered(response: Response<Body>) -> Result<Response<Body>, Refusal> {
+    let (head, body) = response.into_parts();
+    let body = body.collect().await.map_err(|error| lost(&error))?;
+    Ok(Response::from_parts(head, Body::Whole(body.to_bytes())))
 }
 
 /// The error for a connection that failed after the request was sent.

@@ -4,12 +4,14 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ferrolite_wire::outcome::Horizon;
 use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::HeaderValue;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::tickets::take_horizon;
 use crate::body::Body;
 use crate::erased::{DynNode, boxed};
 use crate::heartbeat::{self, LastHeard, Receiver};
@@ -27,6 +29,8 @@ pub(crate) struct PooledConnection {
     pub(crate) member: u64,
     pub(crate) sender: SendRequest<Body>,
     pub(super) last_heard: LastHeard,
+    /// That of the last response.
+    pub(super) horizon: Option<Horizon>,
     last_used: Instant,
 }
 
@@ -40,7 +44,7 @@ impl PooledConnection {
         let version = HeaderValue::from(u16::from(heartbeat::VERSION));
         request.headers_mut().insert(heartbeat::HEADER, version);
         let response = sender.send_request(request).await;
-        let (head, body) = response.map_err(io::Error::other)?.into_parts();
+        let (mut head, body) = response.map_err(io::Error::other)?.into_parts();
         let body = Limited::new(body, HANDSHAKE_BYTES).collect().await;
         let body = body.map_err(io::Error::other)?.to_bytes();
         if !head.status.is_success() {
@@ -48,11 +52,19 @@ impl PooledConnection {
             let message = format!("the node returned {}: {}", head.status, reason.trim());
             return Err(io::Error::other(message));
         }
+        let horizon = take_horizon(&mut head.headers);
+        if horizon
+            .zip(node.horizon())
+            .is_some_and(|(its, own)| own.cluster != 0 && its.cluster != own.cluster)
+        {
+            return Err(io::Error::other("the node belongs to another cluster"));
+        }
         sender.ready().await.map_err(io::Error::other)?;
         Ok(Self {
             member,
             sender,
             last_heard,
+            horizon,
             last_used: Instant::now(),
         })
     }

@@ -6,6 +6,7 @@
 
 mod batch;
 mod baton;
+mod continuation;
 mod error;
 mod model;
 mod parse;
@@ -22,20 +23,21 @@ use std::sync::Arc;
 use ferrolite_memory::{Account, Purpose};
 use hyper::{Method, Response, StatusCode};
 
+pub(crate) use self::continuation::Continuation;
 pub(crate) use self::error::refused;
 pub(crate) use self::retry::only_reads;
 pub(crate) use self::stream_table::StreamTable;
 
 use self::baton::Loss;
 use self::error::{JSON, RequestError};
-use self::model::{Request, Stmt};
+use self::model::{Request, Text};
 use self::stream::Stream;
 use self::stream_table::Found;
 use crate::body::{self, Body, Output};
 use crate::body_budget::Reservation;
 use crate::erased::AnySession;
 use crate::execution::control;
-use crate::execution::retry_guard::{Resent, RetryGuard};
+use crate::execution::retry_guard::{Attempt, RetryGuard};
 use crate::json::{self, Reader};
 use crate::memory::Footprint;
 use crate::node::{ReadConsistency, Session};
@@ -95,17 +97,17 @@ async fn read<T: Send + 'static>(
 async fn resume(
     service: &Service,
     baton: Option<&str>,
-    first: Option<&Stmt>,
+    first: Option<&Text>,
     database: String,
     permit: &Permit,
-    resent: Resent,
+    attempt: Attempt,
 ) -> Result<Stream<AnySession>, Refusal> {
     let found = baton.map(|baton| service.streams.take(baton, &database, permit));
     let lost = match found.transpose()? {
         Some(Found::Waiting(mut stream)) => {
             stream.extent = permit.rights().access_level();
             stream.session.renew(permit);
-            stream.session.begin_request(resent);
+            stream.session.begin_request(attempt);
             stream.may_have_committed = false;
             stream.continues_transaction = stream.session.in_transaction();
             return Ok(*stream);
@@ -113,13 +115,17 @@ async fn resume(
         Some(Found::Gone(loss)) => loss,
         None => Loss::Nothing,
     };
-    let first = first.and_then(|stmt| stmt.text.sql.as_deref());
+    let first = first.and_then(|text| text.sql.as_deref());
+    let is_replay = attempt.is_replay();
     let is_known = match lost {
+        _ if is_replay => true,
         Loss::Nothing | Loss::Counts => true,
         // Lost settings are reported once. A retry with the same baton gets a new stream.
         Loss::Settings => baton.is_some_and(|baton| service.streams.mark_notified(baton)),
-        // Statements meant for the lost transaction must not run outside it. Only a rollback is accepted.
-        Loss::Transaction => first.is_some_and(baton::rolls_back),
+        // Statements meant for the lost transaction must not run outside it. Only a rollback or the next BEGIN is accepted.
+        Loss::Transaction => {
+            first.is_some_and(|it| baton::rolls_back(it) || crate::rqlite::is_begin(it))
+        }
     };
     if !is_known {
         let message = "The stream has expired due to inactivity, a leader change, a failure of the SQL engine or a permission change; its transaction and settings are lost";
@@ -129,19 +135,25 @@ async fn resume(
     let opened = service
         .node
         .open_for(permit, &database, ReadConsistency::Newest);
-    let mut session = RetryGuard::new(opened.await?, resent);
-    if lost == Loss::Transaction {
+    let mut session = RetryGuard::new(opened.await?, attempt);
+    session.replays_transaction = is_replay && lost == Loss::Transaction;
+    if lost == Loss::Transaction && !is_replay && first.is_some_and(baton::rolls_back) {
         control(&mut session, "BEGIN").await?;
     }
     let mut stream = Stream::new(database, session, &service.memory);
     stream.extent = permit.rights().access_level();
+    if is_replay
+        && baton.is_some_and(|it| lost == Loss::Settings || it.starts_with(baton::HAS_SETTINGS))
+    {
+        stream.left = Loss::Settings;
+    }
     stream.has_lost_counts = lost != Loss::Nothing;
     Ok(stream)
 }
 
 async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
-    let resent = Resent::of(&call.headers);
+    let attempt = call.attempt.clone();
     let (is_socket, delivery) = (
         call.headers.contains_key(retraction::HEADER),
         call.delivery.clone(),
@@ -157,7 +169,7 @@ async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refus
         pipeline.first(),
         database,
         &permit,
-        resent,
+        attempt,
     )
     .await?;
     stream.validator().pipeline(&pipeline.requests)?;
@@ -180,7 +192,9 @@ async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refus
         drop((held, stored));
         out.push(r#"],"baton":"#);
         if is_open {
-            let baton = baton::new(stream.loss()).map_err(|refusal| stream.abort(refusal))?;
+            let baton = stream
+                .baton(stream.loss())
+                .map_err(|refusal| stream.abort(refusal))?;
             json::text(out.text(), &baton);
             streams.keep(baton, stream, permit, delivery);
         } else {
@@ -196,7 +210,7 @@ async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refus
 
 async fn cursor(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
-    let resent = Resent::of(&call.headers);
+    let attempt = call.attempt.clone();
     let (is_socket, delivery) = (
         call.headers.contains_key(retraction::HEADER),
         call.delivery.clone(),
@@ -209,14 +223,14 @@ async fn cursor(service: &Service, call: Call) -> Result<Response<Body>, Refusal
         first,
         database,
         &permit,
-        resent,
+        attempt,
     )
     .await?;
     stream.validator().batch(&cursor.batch)?;
     stream.is_socket = is_socket;
     let streams = Arc::clone(&service.streams);
-    // A cursor sends the baton first, so the loss has to be predicted.
-    let baton = baton::new(stream.loss_after(&cursor.batch))?;
+    // A cursor sends the baton first, so the loss has to be predicted unless the response is short.
+    let mut baton = stream.baton(stream.loss_after(&cursor.batch))?;
     let body = body::produce(&service.memory, move |mut out| async move {
         json::number(
             out.text(),
@@ -225,6 +239,13 @@ async fn cursor(service: &Service, call: Call) -> Result<Response<Body>, Refusal
         let written = batch::write_lines(&mut stream, &cursor.batch, &mut out).await;
         written.map_err(|refusal| stream.abort(refusal))?;
         drop(held);
+        if out.position() == out.text().len()
+            && let Some(at) = out.text().find(&baton)
+            && let Ok(exact) = stream.baton(stream.loss())
+        {
+            out.text().replace_range(at..at + baton.len(), &exact);
+            baton = exact;
+        }
         // The last lines are sent after this, so a client that has read them finds the stream.
         streams.keep(baton, stream, permit, delivery);
         Ok(out)
@@ -254,9 +275,9 @@ where
 
 async fn execute(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
-    let resent = Resent::of(&call.headers);
+    let attempt = call.attempt.clone();
     let (stmt, held) = read(service, call, parse::single).await?;
-    let mut stream = resume(service, None, None, database, &permit, resent).await?;
+    let mut stream = resume(service, None, None, database, &permit, attempt).await?;
     let written = single_result(&service.memory, move |mut out| async move {
         stream.execute(&stmt, &mut out).await?;
         drop(held);
@@ -267,9 +288,9 @@ async fn execute(service: &Service, call: Call) -> Result<Response<Body>, Refusa
 
 async fn run_batch(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
-    let resent = Resent::of(&call.headers);
+    let attempt = call.attempt.clone();
     let (cursor, held) = read(service, call, parse::cursor).await?;
-    let mut stream = resume(service, None, None, database, &permit, resent).await?;
+    let mut stream = resume(service, None, None, database, &permit, attempt).await?;
     stream.validator().batch(&cursor.batch)?;
     let written = single_result(&service.memory, move |mut out| async move {
         let written = batch::write(&mut stream, &cursor.batch, &mut out).await;

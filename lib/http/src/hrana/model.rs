@@ -31,9 +31,10 @@ pub(crate) struct Pipeline {
 
 impl Pipeline {
     /// The statement that runs first, if the pipeline begins with one.
-    pub(super) fn first(&self) -> Option<&Stmt> {
+    pub(super) fn first(&self) -> Option<&Text> {
         match self.requests.first()? {
-            Request::Execute { stmt } => Some(stmt),
+            Request::Execute { stmt } => Some(&stmt.text),
+            Request::Sequence(text) => Some(text),
             Request::Batch { batch } => batch.first(),
             _ => None,
         }
@@ -203,8 +204,8 @@ pub(crate) struct Batch {
 
 impl Batch {
     /// See [`Pipeline::first`].
-    pub(super) fn first(&self) -> Option<&Stmt> {
-        self.steps.first().map(|step| &step.stmt)
+    pub(super) fn first(&self) -> Option<&Text> {
+        self.steps.first().map(|step| &step.stmt.text)
     }
 }
 

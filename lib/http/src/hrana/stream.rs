@@ -46,7 +46,9 @@ pub(crate) struct Stream<S> {
     /// The current request comes from a WebSocket, which accepts a [`retraction`] and cannot move to another node.
     pub(super) is_socket: bool,
     /// The state that statements have left in the session.
-    left: Loss,
+    pub(super) left: Loss,
+    /// A failure has rolled back the transaction, for which the client's next statements may be meant.
+    is_aborted: bool,
     /// This stream replaces an expired one that had written.
     pub(super) has_lost_counts: bool,
     /// The open transaction was begun with `BEGIN READONLY`.
@@ -68,6 +70,7 @@ impl<S: Session> Stream<S> {
             continues_transaction: false,
             is_socket: false,
             left: Loss::Nothing,
+            is_aborted: false,
             has_lost_counts: false,
             only_reads: false,
             script: ScriptProgress::new(false),
@@ -76,7 +79,7 @@ impl<S: Session> Stream<S> {
 
     /// The state that the client would lose if the stream expired now.
     pub(super) fn loss(&self) -> Loss {
-        if self.session.in_transaction() {
+        if self.session.in_transaction() || self.is_aborted {
             Loss::Transaction
         } else if !self.stored.is_empty() {
             self.left.max(Loss::Settings)
@@ -97,6 +100,14 @@ impl<S: Session> Stream<S> {
         };
         let steps = batch.steps.iter().map(|step| by(&step.stmt));
         steps.fold(self.loss(), Loss::max)
+    }
+
+    pub(super) fn baton(&self, loss: Loss) -> Result<String, Refusal> {
+        let mut baton = baton::new(loss)?;
+        if self.left == Loss::Settings || !self.stored.is_empty() {
+            baton.replace_range(..1, baton::HAS_SETTINGS);
+        }
+        Ok(baton)
     }
 
     pub(super) fn validator(&self) -> Validator {
@@ -176,13 +187,8 @@ impl<S: Session> Stream<S> {
                     || !self.session.in_transaction() && Effect::of_first(text) != Effect::Reads;
                 let was_aborted =
                     was_in_transaction && ran.is_err() && !self.session.in_transaction();
-                // The client's next statements may be meant for the transaction that this failure has aborted.
-                let left = if was_aborted {
-                    Loss::Transaction
-                } else {
-                    Loss::after(text)
-                };
-                self.left = self.left.max(left);
+                self.is_aborted = was_aborted || self.is_aborted && !baton::is_control(text);
+                self.left = self.left.max(Loss::after(text));
                 let done = ran?;
                 self.script
                     .record(text, rows.writes, self.session.in_transaction());

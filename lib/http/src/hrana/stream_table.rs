@@ -133,6 +133,8 @@ impl<S: Session> StreamTable<S> {
     ) {
         stream.session.suspend();
         let timeout = match baton::loss(&baton) {
+            // The session of a replay lacks the state that its statements have left.
+            _ if stream.session.attempt.is_replay() => return,
             Some(Loss::Nothing) => return,
             Some(Loss::Settings) if self.waiting.lock().len() < self.max_streams / 4 => {
                 IDLE_TIMEOUT

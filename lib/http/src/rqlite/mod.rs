@@ -41,7 +41,7 @@ use self::result::{Form, Kind};
 use self::run::RequestOptions;
 use crate::access::{AccessLevel, Rights};
 use crate::body::{self, Body};
-use crate::execution::retry_guard::{Resent, RetryGuard};
+use crate::execution::retry_guard::RetryGuard;
 use crate::json::{self, Long};
 use crate::node::ReadConsistency;
 use crate::query_string::QueryString;
@@ -193,10 +193,10 @@ async fn run_statements(
         .has("raft_index")
         .then(|| Arc::clone(&service.node));
     let (database, permit) = (call.database.clone(), call.permit.clone());
-    let resent = Resent::of(&call.headers);
+    let attempt = call.attempt.clone();
     let statements = read_statements(service, call).await?;
     let session = service.node.open_for(&permit, &database, reads).await?;
-    let mut session = RetryGuard::new(session, resent);
+    let mut session = RetryGuard::new(session, attempt);
     let left_off =
         foreign_keys::are_left_off(&statements, options.wrapping(), options.foreign_keys);
     let counts = Arc::clone(&service.change_counts);

@@ -29,7 +29,7 @@ use super::{DEFAULT_TIMEOUT, failure, read_statements, sql};
 use crate::access::Rights;
 use crate::body::{self, Body, CHUNK_BYTES};
 use crate::erased::{DynNode, boxed};
-use crate::execution::retry_guard::{Resent, RetryGuard};
+use crate::execution::retry_guard::{Attempt, RetryGuard};
 use crate::forward::{FORWARDED, Forwarder};
 use crate::json;
 use crate::memory::Footprint;
@@ -465,7 +465,7 @@ async fn write_here(
     account: &Account,
 ) -> Result<Body, Refusal> {
     let session = node.open_for(&origin.permit, &origin.database, ReadConsistency::Newest);
-    let mut session = RetryGuard::new(session.await?, Resent::default());
+    let mut session = RetryGuard::new(session.await?, Attempt::default());
     let (options, mut count) = (origin.options(), ChangeCount::default());
     let body = body::produce(account, move |mut out| async move {
         run::answer(&mut session, &statements, &options, &mut count, &mut out).await?;

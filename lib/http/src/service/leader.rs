@@ -10,9 +10,11 @@ use hyper::http::request;
 use hyper::{Method, Request, Response, StatusCode};
 use tokio::time::Instant;
 
+use super::outcomes::{self, Resolved};
 use super::{AuthorizedRequest, Service};
 use crate::body::Body;
 use crate::execution::retry_guard::RESENT;
+use crate::forward::tickets::{RESOLVE, TICKET, Ticketing};
 use crate::forward::{self, FORWARDED, Losses, Sender, UNDONE};
 use crate::node::Leader;
 use crate::refusal::Refusal;
@@ -79,39 +81,69 @@ impl Service {
         let mut deadline = Instant::now() + leader_timeout;
         let mut is_first = true;
         let mut losses = Losses::default();
+        let is_origin = !head.headers.contains_key(FORWARDED);
+        if is_origin {
+            head.headers.remove(TICKET);
+            head.headers.remove(RESOLVE);
+        }
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let leader = self.leader(left, &head).await?;
             let sent = Instant::now();
+            let mut ticketing = if is_origin && authorized.is_resolvable() {
+                Ticketing::Wanted
+            } else {
+                Ticketing::None
+            };
             let answer = match leader {
-                None => {
-                    let upload = Upload::whole(body.clone());
-                    self.answer_here(authorized.call(head.clone(), upload))
-                        .await
-                }
                 Some(leader) if authorized.parameters.has("redirect") => {
                     forward::redirect(&self.node, leader, &head, leader_timeout).await
                 }
-                Some(leader) => {
-                    let request = Body::Whole(body.bytes.clone());
-                    let request = Request::from_parts(head.clone(), request);
-                    self.forwarder
-                        .attempt(&self.node, leader, &authorized.sender, request, &mut losses)
-                        .await
+                _ => {
+                    self.attempt(
+                        authorized,
+                        leader,
+                        head.clone(),
+                        &body,
+                        &mut losses,
+                        &mut ticketing,
+                    )
+                    .await
                 }
             };
-            let answer = answer.map_err(|refusal| {
+            let mut answer = answer.map_err(|refusal| {
                 let only_reads = || {
                     matches!(head.method, Method::GET | Method::HEAD)
                         || forward::only_reads(authorized.route, &body, &self.memory)
                 };
                 if refusal.is_lost() && only_reads() {
                     head.headers.insert(RESENT, HeaderValue::from_static("1"));
+                    ticketing = Ticketing::None;
                     losses.refusal().unwrap_or_else(Refusal::no_leader)
                 } else {
                     refusal
                 }
             });
+            if let Ticketing::Issued(ticket) = ticketing
+                && outcomes::is_unknown(&mut answer)
+            {
+                match Box::pin(self.resolve(
+                    authorized,
+                    &head,
+                    &body,
+                    ticket,
+                    Instant::now() + leader_timeout,
+                ))
+                .await
+                {
+                    Resolved::Committed(response) => return Ok(response),
+                    // An earlier attempt may have had a query that writes.
+                    Resolved::NotCommitted if !head.headers.contains_key(RESENT) => {
+                        answer = Err(losses.refusal().unwrap_or_else(Refusal::no_leader))
+                    }
+                    _ => {}
+                }
+            }
             let is_undone = match &answer {
                 Ok(response) => response.headers().contains_key(UNDONE),
                 Err(refusal) => refusal.is_undone(),
@@ -121,11 +153,46 @@ impl Service {
                 deadline += sent.elapsed();
             }
             // The forwarding node does the retries.
-            let is_last = head.headers.contains_key(FORWARDED) || Instant::now() >= deadline;
+            let is_last = !is_origin || Instant::now() >= deadline;
             if !is_undone || is_last {
                 return answer;
             }
             self.pause_after(leader).await;
+        }
+    }
+
+    /// Runs a request once. `None` is this node.
+    pub(super) async fn attempt(
+        &self,
+        authorized: &AuthorizedRequest<'_>,
+        leader: Option<u64>,
+        mut head: request::Parts,
+        body: &BufferedBody,
+        losses: &mut Losses,
+        ticketing: &mut Ticketing,
+    ) -> Result<Response<Body>, Refusal> {
+        let Some(leader) = leader else {
+            ticketing.apply(self.node.horizon(), &mut head.headers)?;
+            return self
+                .answer_or_resolve(authorized.call(head, Upload::whole(body.clone())))
+                .await;
+        };
+        let request = Request::from_parts(head, Body::Whole(body.bytes.clone()));
+        let response = self
+            .forwarder
+            .attempt(
+                &self.node,
+                leader,
+                &authorized.sender,
+                request,
+                losses,
+                ticketing,
+            )
+            .await?;
+        match authorized.route {
+            // A replica fails its committed write if these frames are cut off.
+            "/sync/" => forward::buffered(response).await,
+            _ => Ok(response),
         }
     }
 
@@ -169,7 +236,7 @@ impl Service {
     }
 
     /// Waits briefly for a leader other than the one that has just failed, which may also recover. `None` is this node.
-    async fn pause_after(&self, failed: Option<u64>) {
+    pub(super) async fn pause_after(&self, failed: Option<u64>) {
         let failed = failed.map_or(Leader::Here, Leader::At);
         let changed = self.node.leader(|leader| leader != failed);
         let _ = tokio::time::timeout(RETRY_DELAY, changed).await;

@@ -1,6 +1,7 @@
 //! The request pipeline: routing, authorization, dispatch to the leader, and error responses.
 
 mod leader;
+mod outcomes;
 mod relay;
 
 use std::convert::Infallible;
@@ -26,8 +27,11 @@ use crate::cross_origin::Browsers;
 use crate::cross_origin::OriginGuard;
 use crate::delivery::{Delivery, Forwarders};
 use crate::erased::{AnySession, Caller, DynNode};
+use crate::execution::retry_guard::Attempt;
 use crate::forward::keepalive::KEEPALIVE;
-use crate::forward::{self, Forwarder, Sender, UNDONE};
+use crate::forward::tickets::{self, HORIZON};
+use crate::forward::{self, FORWARDED, Forwarder, Sender, UNDONE};
+use crate::hrana::Continuation;
 use crate::memory::SMALL_BYTES;
 use crate::metrics::Requests;
 use crate::permit::Permit;
@@ -38,7 +42,7 @@ use crate::route::{Target, WEBSOCKET};
 use crate::rqlite::foreign_keys::ConnectionSettings;
 use crate::server::Options;
 use crate::upload::{BufferedBody, Upload};
-use crate::{access, changes, health, hrana, proxy, replicas, rqlite, status_page};
+use crate::{access, changes, health, heartbeat, hrana, proxy, replicas, rqlite, status_page};
 
 /// Default timeout for waiting for a leader.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -78,6 +82,7 @@ pub(crate) struct Call {
     pub(crate) permit: Permit,
     pub(crate) parameters: QueryString,
     pub(crate) headers: HeaderMap,
+    pub(crate) attempt: Attempt,
     pub(crate) upload: Upload,
     /// `None` for the requests of this node's WebSockets, which close their streams themselves.
     pub(crate) delivery: Option<Arc<Delivery>>,
@@ -112,6 +117,7 @@ impl AuthorizedRequest<'_> {
             permit: self.permit.clone(),
             parameters: self.parameters.clone(),
             delivery: head.extensions.get().cloned(),
+            attempt: Attempt::of(&head.headers),
             headers: head.headers,
             upload,
         }
@@ -191,35 +197,49 @@ impl Service {
         });
         let is_keepalive = uri.path() == "/version" && request.headers().contains_key(KEEPALIVE);
         let cors = self.guard.cors(request.method(), request.headers());
+        let route = target.route.unwrap_or_default();
+        let is_of_node = [FORWARDED, heartbeat::HEADER]
+            .iter()
+            .any(|it| request.headers().contains_key(it));
+        let mut continuation = Continuation::new(route, request.headers());
         let answered = if request.method() == Method::OPTIONS {
             Ok(reply::empty(StatusCode::OK))
         } else {
-            let route = target.route.unwrap_or_default();
             match self
                 .guard
                 .check(&*self.node, request.method(), route, request.headers())
                 .and(routed)
-                .and(admission)
             {
+                Ok(()) if let Err(refusal) = admission => {
+                    continuation
+                        .peek(&mut Upload::new(
+                            request.into_body(),
+                            self.options.limits.patience,
+                        ))
+                        .await;
+                    Err(refusal)
+                }
                 Ok(()) if route == WEBSOCKET => hrana::socket::accept(request, &target.database),
                 Ok(()) => {
-                    self.authorize_and_dispatch(&target, parameters, request, &caller)
-                        .await
+                    self.authorize_and_dispatch(
+                        &target,
+                        parameters,
+                        request,
+                        &caller,
+                        &mut continuation,
+                    )
+                    .await
                 }
                 Err(refusal) => Err(refusal),
             }
         };
-        let mut response = answered.unwrap_or_else(|refusal| {
-            let mut response = match target.route {
-                Some(route) if hrana::handles(route) => hrana::refused(&refusal),
-                _ => refused(&refusal),
-            };
-            if refusal.is_undone() {
-                let yes = HeaderValue::from_static("1");
-                response.headers_mut().insert(UNDONE, yes);
-            }
-            response
-        });
+        let mut response = answered.unwrap_or_else(|refusal| response_to(route, &refusal));
+        if response.status() != StatusCode::OK {
+            response = Box::pin(continuation.answer(response, &self.memory)).await;
+        }
+        if route == "/info" && !is_of_node && response.status().is_server_error() {
+            response = replicas::unknown_generation();
+        }
         if reconnects {
             event_source::retry_if_transient(&mut response);
         }
@@ -232,6 +252,9 @@ impl Service {
         let headers = response.headers_mut();
         if let Some(scope) = scope {
             foreign_keys.update(scope, headers);
+        }
+        if is_of_node && let Some(horizon) = self.node.horizon() {
+            tickets::put(headers, HORIZON, horizon);
         }
         self.guard.add_headers(cors, headers);
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
@@ -252,10 +275,14 @@ impl Service {
         parameters: QueryString,
         request: Request<Incoming>,
         caller: &Caller,
+        continuation: &mut Continuation,
     ) -> Result<Response<Body>, Refusal> {
-        let route = target
-            .route
-            .ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, ""))?;
+        let route = target.route.ok_or_else(|| {
+            Refusal::new(
+                StatusCode::NOT_FOUND,
+                replicas::unsupported(request.uri().path()),
+            )
+        })?;
         let credentials = Credentials::of(request.headers());
         let forwarded = Forwarded::of(request.headers());
         let original = match described_caller(request.headers()) {
@@ -270,6 +297,15 @@ impl Service {
         let needed = match self.check_access(route, request.method(), &permit) {
             Err(_) if reconnects && permit.is_provisional() => {
                 return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, ""));
+            }
+            Err(refusal) if refusal.status.is_server_error() => {
+                continuation
+                    .peek(&mut Upload::new(
+                        request.into_body(),
+                        self.options.limits.patience,
+                    ))
+                    .await;
+                return Err(refusal);
             }
             checked => checked?,
         };
@@ -294,7 +330,7 @@ impl Service {
             parameters,
         };
         let mut response = {
-            let answering = pin!(self.dispatch(authorized, head, body));
+            let answering = pin!(self.dispatch(authorized, head, body, continuation));
             permit.during(needed, answering).await?
         };
         if is_endless {
@@ -330,6 +366,7 @@ impl Service {
         authorized: AuthorizedRequest<'_>,
         head: request::Parts,
         body: Incoming,
+        continuation: &mut Continuation,
     ) -> Result<Response<Body>, Refusal> {
         let route = authorized.route;
         let pace = self.options.limits.patience;
@@ -362,7 +399,10 @@ impl Service {
                 .stream_to_leader(&authorized, head, body, leader_timeout)
                 .await;
         }
-        let body = self.read_body(Upload::new(body, pace)).await?;
+        let mut upload = Upload::new(body, pace);
+        continuation.peek(&mut upload).await;
+        let body = self.read_body(upload).await?;
+        continuation.keep(&body.bytes);
         let begun = Instant::now();
         if !lacks_data
             && rqlite::is_follower_read(route, &head.method, &authorized.parameters)
@@ -410,6 +450,33 @@ impl Service {
             _ => rqlite::answer(self, call).await,
         }
     }
+}
+
+/// Builds an error response in the format of a route.
+fn response_to(route: &str, refusal: &Refusal) -> Response<Body> {
+    let mut response = match route {
+        _ if hrana::handles(route) => hrana::refused(refusal),
+        // A client reports this as the error of the write after which it syncs.
+        "/sync/" if !refusal.message.is_empty() => {
+            let message = format!(
+                "{}. If this sync followed a write, that write was committed",
+                refusal.message
+            );
+            refused(&Refusal::new(refusal.status, message))
+        }
+        _ => refused(refusal),
+    };
+    if refusal.is_undone() {
+        response
+            .headers_mut()
+            .insert(UNDONE, HeaderValue::from_static("1"));
+    }
+    if refusal.status == StatusCode::UNAUTHORIZED && replicas::handles(route) {
+        *response.body_mut() = Body::Whole(
+            "not authorized: a replica needs a valid token with the read permission\n".into(),
+        );
+    }
+    response
 }
 
 /// Builds a plain text error response.

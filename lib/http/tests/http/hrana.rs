@@ -36,6 +36,13 @@ async fn pipeline(client: &mut Client, baton: Option<&str>, requests: Json) -> J
     serde_json::from_str(&client.post("/v2/pipeline", &body.to_string()).await).unwrap()
 }
 
+/// The client of a lost transaction must keep its baton, or its next statement would run in autocommit mode.
+fn assert_expired(response: &Json, baton: &str) {
+    let code = &response["results"][0]["error"]["code"];
+    assert_eq!(code, "STREAM_EXPIRED", "{response}");
+    assert_eq!(response["baton"], baton);
+}
+
 fn execute(sql: &str) -> Json {
     json!({ "type": "execute", "stmt": { "sql": sql } })
 }
@@ -164,8 +171,10 @@ async fn transactions_over_several_requests() {
     let went_on = pipeline(&mut client, Some(first), json!([execute("INSERT")])).await;
     let second = went_on["baton"].as_str().unwrap();
     assert_ne!(first, second);
-    let again = json!({ "baton": first, "requests": [] }).to_string();
-    let refused = client.ask("POST /v2/pipeline", again).await;
+    let again = pipeline(&mut client, Some(first), json!([execute("INSERT")])).await;
+    assert_expired(&again, first);
+    let invalid = json!({ "baton": "x", "requests": [] }).to_string();
+    let refused = client.ask("POST /v2/pipeline", invalid).await;
     assert_eq!(
         (refused.status.as_u16(), refused.header("content-type")),
         (400, "application/json")
@@ -182,14 +191,12 @@ async fn transactions_over_several_requests() {
     assert_eq!(node.ran(), ["BEGIN", "INSERT", "COMMIT"]);
 
     let begun = pipeline(&mut client, None, json!([execute("BEGIN")])).await;
-    let elsewhere = json!({ "baton": begun["baton"], "requests": [] }).to_string();
-    assert_eq!(
-        client
-            .ask("POST /other/v2/pipeline", elsewhere)
-            .await
-            .status,
-        400
-    );
+    let elsewhere = json!({ "baton": begun["baton"], "requests": [execute("INSERT")] });
+    let refused = client
+        .post("/other/v2/pipeline", &elsewhere.to_string())
+        .await;
+    let refused: Json = serde_json::from_str(&refused).unwrap();
+    assert_eq!(refused["results"][0]["type"], "error");
     node.idle().await;
     assert_eq!(node.ran(), ["BEGIN", "rolled back"]);
 }
@@ -211,11 +218,9 @@ async fn streams_that_are_left() {
     let begun = pipeline(&mut client, None, json!([execute("BEGIN")])).await;
     node.idle().await;
     assert_eq!(node.ran(), ["BEGIN", "rolled back"]);
-    let late = json!({ "baton": begun["baton"], "requests": [] }).to_string();
-    let late = client.ask("POST /v3/pipeline", late).await;
-    assert_eq!(late.status, 400);
-    let late: Json = serde_json::from_slice(&late.body).unwrap();
-    assert_eq!(late["code"], "STREAM_EXPIRED");
+    let baton = begun["baton"].as_str().unwrap();
+    let late = pipeline(&mut client, Some(baton), json!([execute("COMMIT")])).await;
+    assert_expired(&late, baton);
 }
 
 /// An expired stream is replaced transparently if no state was lost.
@@ -280,10 +285,9 @@ async fn transactions_that_are_gone() {
     let (next, mut client) = leading().await;
     next.on("INSERT", insert());
     for sql in ["INSERT", "COMMIT", "ROLLBACK TO a"] {
-        let late = json!({ "baton": begun["baton"], "requests": [execute(sql)] }).to_string();
-        let late = client.ask("POST /v3/pipeline", late).await;
-        let late: Json = serde_json::from_slice(&late.body).unwrap();
-        assert_eq!(late["code"], "STREAM_EXPIRED", "{sql}");
+        let baton = begun["baton"].as_str().unwrap();
+        let late = pipeline(&mut client, Some(baton), json!([execute(sql)])).await;
+        assert_expired(&late, baton);
     }
     let batch =
         json!({ "type": "batch", "batch": { "steps": [{ "stmt": { "sql": "ROLLBACK" } }] } });

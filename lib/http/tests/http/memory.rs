@@ -138,9 +138,9 @@ async fn a_refused_request_keeps_its_transaction() {
     let baton = parsed(&client.post("/v2/pipeline", &begin).await)["baton"].take();
     let _other = occupy(&account, 0);
     let large = pipeline(&baton, batch(vec![insert_step(); 1000]));
-    let answer = client.ask("POST /v2/pipeline", large).await;
-    assert_eq!(answer.status, 503);
-    assert_eq!(parsed(answer.text())["code"], "OUT_OF_MEMORY");
+    let answer = parsed(&client.post("/v2/pipeline", &large).await);
+    assert_eq!(answer["results"][0]["error"]["code"], "OUT_OF_MEMORY");
+    assert_eq!(answer["baton"], baton);
     let commit = pipeline(&baton, execute("COMMIT"));
     let answer = parsed(&client.post("/v2/pipeline", &commit).await);
     assert_eq!(answer["results"][0]["type"], "ok");

@@ -209,7 +209,9 @@ async fn writes_are_not_retried() {
                     .starts_with(r#"{"results":[{"error":"leader lost"#)
             );
         } else {
-            assert_eq!(answer.status, 503, "{body}");
+            // After an error status, some clients forget the baton of their transaction.
+            let status = if body.contains(&open) { 200 } else { 503 };
+            assert_eq!(answer.status, status, "{body}");
         }
         assert!(answer.text().contains("unknown"), "{}", answer.text());
         assert_eq!(answer.header("x-ferrolite-undone"), "");

@@ -48,7 +48,10 @@ async fn the_wait_for_such_a_transaction_ends() {
             node.handle.engine_failed(&database, "a test");
         }
         database.closed().await;
-        writer.settle(|transaction| node.handle.submit(&database, &transaction, None));
+        writer.settle(|transaction| {
+            node.handle
+                .submit(&database, &transaction, None, Vec::new())
+        });
 
         let waited = tokio::time::timeout(TIMEOUT, database.commits.wait(number)).await;
         let failure = Failure::from(waited.unwrap().unwrap_err());

@@ -42,6 +42,14 @@ impl ClientDatabase {
             work.excluded = work.excluded.with(Route::Group);
         }
         let parts = loop {
+            if let Some(claim) = self.claim.clone() {
+                // The request may have waited for a session of a later term.
+                if !self.handle.is_in_term_of(claim.ticket) {
+                    return Err(Failure::not_leader());
+                }
+                claim.discard_statement();
+                self.session()?.claim = Some(claim);
+            }
             let route = self.session()?.route(text, params.load(), work.excluded);
             let ran = match route {
                 Route::Group => {
@@ -109,6 +117,7 @@ impl ClientDatabase {
             params: Arc::clone(params),
             counters: session.sql.counters(),
             user: self.user.clone(),
+            claim: self.claim.clone(),
         };
         let done = ExecSummary::of(&cached.statement, request.counters);
         let Some(ran) = queue::run(&self.handle, &session.database, request, timeout).await? else {

@@ -95,6 +95,7 @@ impl ClientDatabase {
             functions: None,
             aborted: None,
             deletes: false,
+            claim: None,
             may_commit: false,
             is_placeholder: false,
             is_stateless: true,

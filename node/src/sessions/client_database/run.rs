@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::significant_bytes;
 use ferrolite_wire::Value;
 
 use super::ClientDatabase;
@@ -60,6 +61,9 @@ impl ClientDatabase {
             has_output: false,
             original: None,
         };
+        if let Some(claim) = &self.claim {
+            claim.begin_statement(significant_bytes(self.sql_of(&text)));
+        }
         let uncached = (!self.find(&mut text)).then(|| text.clone());
         if uncached.is_some()
             && self.takes(Route::Shape, &text, params.load())
@@ -70,6 +74,9 @@ impl ClientDatabase {
         self.admit(&text).await?;
         let begun = self.record_start(&text, uncached.as_ref().unwrap_or(&text))?;
         let done = self.run_with_retries(&text, params, &mut delivery).await;
+        if let (Some(claim), Err(_)) = (&self.claim, &done) {
+            claim.discard_statement();
+        }
         self.record_end(&begun, &text, done.as_ref().err());
         done
     }

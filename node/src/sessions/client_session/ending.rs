@@ -21,7 +21,11 @@ impl ClientSession {
         let mut submitted = None;
         let (handle, database, user) = (&self.handle, &self.database, &self.user);
         self.sql.settle(|transaction| {
-            handle.submit(database, &transaction, user.as_ref());
+            let mut receipts = Vec::new();
+            self.claim
+                .iter()
+                .for_each(|it| it.put_receipt(&mut receipts));
+            handle.submit(database, &transaction, user.as_ref(), receipts);
             submitted = Some(transaction.number);
         });
         submitted

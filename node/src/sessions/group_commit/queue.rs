@@ -41,11 +41,13 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use ferrolite_sql::{Counters, Error, WriteLock};
+use ferrolite_wire::outcome::Step;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::session::{GroupCommitSession, Ran, Verdict};
 use crate::databases::live::LiveDatabase;
+use crate::replica::claims::Claim;
 use crate::replica::handle::Handle;
 use crate::scheduling::erased::boxed;
 use crate::sessions::client_session::{MAX_BEHIND_BYTES, reopen_if_schema_inconsistent};
@@ -76,6 +78,7 @@ pub(crate) struct WriteRequest {
     pub(in crate::sessions) counters: Counters,
     /// The client's user name.
     pub(in crate::sessions) user: Option<Arc<str>>,
+    pub(in crate::sessions) claim: Option<Arc<Claim>>,
 }
 
 /// The verdict on a write once a quorum has all that it depends on. After an error, its effect may be unknown.
@@ -258,6 +261,30 @@ fn user_of(writes: &[Write]) -> Option<Arc<str>> {
     user.clone().filter(|_| are_all)
 }
 
+/// The receipts of the writes that have succeeded. The others have no effect.
+fn receipts_of(writes: &[Write], verdicts: &[Verdict]) -> Vec<u8> {
+    let mut receipts = Vec::new();
+    for (write, verdict) in writes.iter().zip(verdicts) {
+        if let (
+            Some(claim),
+            Some(Ran {
+                result: Ok(_),
+                counters,
+            }),
+        ) = (&write.request.claim, verdict)
+        {
+            claim.end_statement(|| Step {
+                last_insert_id: counters.last_insert_rowid,
+                changes: counters.changes.unsigned_abs(),
+                has_changed_rows: true,
+                ..Step::default()
+            });
+            claim.put_receipt(&mut receipts);
+        }
+    }
+    receipts
+}
+
 impl QueuedWrite {
     /// Removes the write from the queue. Returns false if it has already started.
     fn leave(&self) -> bool {
@@ -426,7 +453,7 @@ impl Runner {
             turn.take(&mut self.shared.queue.lock(), by_user, may_share)
         });
         drop(occupied);
-        let user = user_of(&writes);
+        let (user, receipts) = (user_of(&writes), receipts_of(&writes, &verdicts));
         for verdict in &verdicts {
             if let Some(Err(error)) = verdict.as_ref().map(|it| &it.result) {
                 reopen_if_schema_inconsistent(&self.handle, &self.database, error, false);
@@ -437,12 +464,19 @@ impl Runner {
             // A large transaction is submitted in parts and blocks on the quorum between them.
             let (handle, database) = (self.handle.clone(), Arc::clone(&self.database));
             let settle = self.handle.workers.run(move || {
-                let settled = session.settle(&handle, &database, user.as_ref(), keeps_lock);
+                let settled =
+                    session.settle(&handle, &database, user.as_ref(), receipts, keeps_lock);
                 (session, settled)
             });
             settle.await.map_err(|_| Failure::engine_failed())?
         } else {
-            let settled = session.settle(&self.handle, &self.database, user.as_ref(), keeps_lock);
+            let settled = session.settle(
+                &self.handle,
+                &self.database,
+                user.as_ref(),
+                receipts,
+                keeps_lock,
+            );
             (session, settled)
         };
         self.session = Some(session);

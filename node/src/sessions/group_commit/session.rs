@@ -112,12 +112,13 @@ impl GroupCommitSession {
         handle: &Handle,
         database: &Arc<LiveDatabase>,
         user: Option<&Arc<str>>,
+        receipts: Vec<u8>,
         keeps_lock: bool,
     ) -> (Option<u64>, Option<WriteLock>) {
         let (mut submitted, mut kept) = (None, None);
         self.session.settle_and_pass_lock(
             |transaction| {
-                handle.submit(database, &transaction, user);
+                handle.submit(database, &transaction, user, receipts);
                 submitted = Some(transaction.number);
             },
             |lock| kept = keeps_lock.then_some(lock),

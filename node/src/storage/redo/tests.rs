@@ -193,6 +193,7 @@ impl Model {
             image: image.clone(),
         });
         let small = SmallTransaction {
+            receipts: Vec::new(),
             id: self.next_id(),
             page_size: PAGE,
             pages: staged.collect(),

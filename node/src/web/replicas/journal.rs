@@ -21,8 +21,6 @@ const HEADER_BYTES: usize = 24;
 const FRAME_BYTES: usize = HEADER_BYTES + PAGE_BYTES;
 /// The most frames of a batch. It has at least two, and only its last one can commit.
 pub(super) const BATCH_FRAMES: u32 = 64;
-/// A generation ends once it has this many frames. A client then checkpoints its WAL.
-const GENERATION_FRAMES: u32 = 1000;
 /// A history keeps this many frames, or twice the pages of its database if that is more.
 const KEPT_FRAMES: u64 = 16 << 10;
 const KEPT_GENERATIONS: u32 = 10_000;
@@ -212,9 +210,10 @@ impl<'a> Journal<'a> {
         history: &mut History,
         snapshot: &Arc<Export>,
         pages: BTreeSet<u32>,
+        starts_generation: bool,
     ) -> Result<(), Failure> {
         let before = *history;
-        if history.frames >= GENERATION_FRAMES {
+        if starts_generation {
             history.next_generation();
         }
         let size = snapshot.pages();

@@ -6,8 +6,8 @@
 //!
 //! **The end of a sync.** A client repeats its request until the response has no frames, which never happens under constant writes.
 //! But the first request of a new sync must get the newest frames. A response that reaches the current state of a busy database
-//! therefore ends with an uncommitted frame. The client then requests the second frame of a batch, which no other request does. That
-//! response has no frames, and the client discards the uncommitted one.
+//! therefore ends with an uncommitted frame. The client then requests the second frame of a batch, which no other request does. Any
+//! leader answers it without frames and without naming a later generation, and the client discards the uncommitted one.
 
 mod changed;
 mod journal;
@@ -15,22 +15,26 @@ mod recent;
 mod tickets;
 mod updates;
 
+use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
 
 use ferrolite_http::ReplicaFrames;
 use ferrolite_memory::{Charge, Purpose};
 use ferrolite_users::schema::is_internal;
 use ferrolite_wire::ErrorCode;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use self::journal::{BATCH_FRAMES, Batch, History, Journal, PAGE_BYTES};
 use self::recent::Recent;
 use self::tickets::Tickets;
 pub(super) use self::updates::Snapshot;
-use self::updates::Updaters;
+use self::updates::{Reason, Updaters};
 use crate::replica::handle::Handle;
 use crate::sessions::client_database::require_database;
-use crate::sessions::export::Export;
 use crate::sessions::failure::Failure;
 
 /// The most frames of a response.
@@ -40,14 +44,20 @@ const SNAPSHOT_BYTES: usize = 128 << 10;
 /// The number of requests that read the journal at once.
 const READERS: usize = 4;
 
+/// A request for the end of a sync that is repeated after this time comes from a client that is stuck.
+const STUCK_AFTER: Duration = Duration::from_secs(60);
+const MAX_ENDS: usize = 1024;
+
 /// See the [module](self).
 pub(super) struct Replicas {
     handle: Handle,
     updaters: Updaters,
     /// The states at the start of generations, until their clients download them.
-    starts: Tickets<u32, (Snapshot, Charge)>,
-    /// The generation and the frame with which a client will end its sync.
-    ends: Tickets<(u32, u32), ()>,
+    starts: Tickets<u32, (Snapshot, Arc<Charge>)>,
+    /// Held while a generation is started, so that its other clients find its state.
+    starting: tokio::sync::Mutex<()>,
+    /// The generation and the frame with which recent syncs have ended, and the first time of each.
+    ends: Mutex<VecDeque<((u32, u32), Instant)>>,
     readers: Semaphore,
     recent: Recent,
 }
@@ -75,13 +85,15 @@ impl Replicas {
             handle,
             updaters: Updaters::default(),
             starts: Tickets::default(),
-            ends: Tickets::default(),
+            starting: Default::default(),
+            ends: Mutex::default(),
             readers: Semaphore::new(READERS),
             recent: Recent::default(),
         }
     }
 
-    /// Returns a generation that starts with the current state, and keeps that state for [`start_of`](Self::start_of).
+    /// Returns the generation that a new replica should download. Clients also ask when they open an existing one, so this starts none:
+    /// all replicas would have to checkpoint.
     pub(super) async fn generation(&self, name: &str, may_create: bool) -> Result<u32, Failure> {
         if is_internal(name) || self.handle.store.page_size as usize != PAGE_BYTES {
             let message = "embedded replicas need pages of 4096 bytes, and a database that is not a system database";
@@ -91,31 +103,68 @@ impl Replicas {
         if !may_create {
             require_database(&self.handle, name).await?;
         }
-        let account = &self.handle.store.memory.account;
-        let mut charge = account.reserve(Purpose::Responses, SNAPSHOT_BYTES)?;
-        charge.settle(SNAPSHOT_BYTES);
         Journal::open(&self.handle, name).create_tables().await?;
-        let updater = self.updaters.of(name);
-        let (generation, snapshot) = updater.start_generation(&self.handle, name).await?;
-        self.starts.issue(name, generation, (snapshot, charge));
-        Ok(generation)
+        let (history, snapshot) = self
+            .updaters
+            .of(name)
+            .current(&self.handle, name, Reason::Probe)
+            .await?;
+        if history.frames > 0 {
+            return Ok(history.generation + 1);
+        }
+        self.keep_start(name, history.generation, snapshot)?;
+        Ok(history.generation)
+    }
+
+    fn keep_start(&self, name: &str, generation: u32, snapshot: Snapshot) -> Result<(), Failure> {
+        let mut charge = self
+            .handle
+            .store
+            .memory
+            .account
+            .reserve(Purpose::Responses, SNAPSHOT_BYTES)?;
+        charge.settle(SNAPSHOT_BYTES);
+        self.starts
+            .issue(name, generation, (snapshot, Arc::new(charge)));
+        Ok(())
     }
 
     /// Returns the state at the start of a generation.
     pub(super) async fn start_of(&self, name: &str, generation: u32) -> Result<Snapshot, Failure> {
-        self.read(name, generation, 1..1).await?;
-        let kept = self.starts.redeem(name, generation).map(|(it, _)| it);
-        if let Some(snapshot) = kept.filter(|it| !it.as_ref().is_some_and(Export::is_closed)) {
+        let _turn = self.starting.lock().await;
+        let history = Journal::open(&self.handle, name).existing_history().await?;
+        history
+            .filter(|it| (it.oldest..=it.generation + 1).contains(&generation))
+            .ok_or_else(other_history)?;
+        let kept = self.starts.get(name, generation).map(|(it, _)| it);
+        if let Some(snapshot) = kept.filter(|it| !it.as_ref().is_some_and(|it| it.is_closed())) {
             return Ok(snapshot);
         }
-        let updater = self.updaters.of(name);
-        match updater.start_generation(&self.handle, name).await? {
-            (current, snapshot) if current == generation => Ok(snapshot),
-            _ => Err(Failure::new(
+        let (history, snapshot) = self
+            .updaters
+            .of(name)
+            .current(&self.handle, name, Reason::Download(generation))
+            .await?;
+        if (history.generation, history.frames) != (generation, 0) {
+            return Err(Failure::new(
                 ErrorCode::RANGE_CHANGES,
                 "the start of this generation is no longer available; open the replica again",
-            )),
+            ));
         }
+        self.keep_start(name, generation, snapshot.clone())?;
+        Ok(snapshot)
+    }
+
+    /// Answers the request that follows an uncommitted frame.
+    fn end_sync(&self, generation: u32, from: u32) -> Result<ReplicaFrames, Failure> {
+        let mut ends = self.ends.lock();
+        match ends.iter().find(|it| it.0 == (generation, from)) {
+            Some((_, first)) if first.elapsed() > STUCK_AFTER => return Err(interrupted()),
+            Some(_) => {}
+            None => ends.push_front(((generation, from), Instant::now())),
+        }
+        ends.truncate(MAX_ENDS);
+        Ok(ReplicaFrames::End { newest: generation })
     }
 
     /// Returns frames from the start of `wanted`. A client that asks until the end has every write that preceded its first request.
@@ -128,9 +177,6 @@ impl Replicas {
         let from = wanted.start;
         let to = wanted.end.min(from.saturating_add(MAX_FRAMES));
         let takes_batches = to - from >= BATCH_FRAMES;
-        if takes_batches && self.ends.redeem(name, (generation, from)).is_some() {
-            return Ok(ReplicaFrames::End { newest: generation });
-        }
         // A request near the known end leads to an update, which reads the history.
         let is_near_end =
             |it: &History| it.generation == generation && (from - 1..to).contains(&it.frames);
@@ -145,6 +191,7 @@ impl Replicas {
         if generation == history.generation && to > history.frames {
             match from.saturating_sub(history.frames) {
                 0 | 1 => {}
+                2 if takes_batches => return self.end_sync(generation, from),
                 2 => return Err(interrupted()),
                 _ => return Err(other_history()),
             }
@@ -158,17 +205,31 @@ impl Replicas {
             .batches(name, generation, from..to, end.is_some())
             .await?;
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else {
+            // The frame before this one does not exist either, if it was the uncommitted one.
+            if takes_batches
+                && end.is_none()
+                && from > 1
+                && self
+                    .batches(name, generation, from - 1..from, false)
+                    .await?
+                    .is_empty()
+            {
+                return self.end_sync(generation, from);
+            }
             let newest = history.generation;
             return Ok(ReplicaFrames::End { newest });
         };
         if takes_batches && first.first != from {
-            return Err(interrupted());
+            return if first.first + 1 == from {
+                self.end_sync(generation, from)
+            } else {
+                Err(interrupted())
+            };
         }
         let mut frames: Vec<_> = batches.iter().map(|it| it.slice(from..to)).collect();
         let next = last.first + last.frames;
         if is_busy && takes_batches && end == Some(next) {
             frames.push(last.uncommitted_frame());
-            self.ends.issue(name, (generation, next + 1), ());
         }
         Ok(ReplicaFrames::Some(frames))
     }

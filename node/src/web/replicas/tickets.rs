@@ -1,4 +1,4 @@
-//! What one request of a replica leaves for its next one. Clients have no identity, so equal tickets are interchangeable.
+//! What one request of a replica leaves for its next one. Clients have no identity, so they share the tickets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
 /// How long a ticket waits for its client.
-const LIFETIME: Duration = Duration::from_secs(10);
+pub(super) const LIFETIME: Duration = Duration::from_secs(10);
 const MAX_TICKETS: usize = 1024;
 
 struct Ticket<K, V> {
@@ -32,6 +32,9 @@ impl<K: PartialEq + Send + 'static, V: Send + 'static> Tickets<K, V> {
     /// Keeps a value. At the limit, the oldest ticket is dropped.
     pub(super) fn issue(&self, database: &str, key: K, value: V) {
         let (all, mut tickets) = (Arc::downgrade(&self.0), self.0.lock());
+        for replaced in tickets.extract_if(.., |it| it.key == key && it.database == database) {
+            replaced.expiry.abort();
+        }
         if tickets.len() == MAX_TICKETS {
             tickets.remove(0).expiry.abort();
         }
@@ -49,11 +52,14 @@ impl<K: PartialEq + Send + 'static, V: Send + 'static> Tickets<K, V> {
         });
     }
 
-    pub(super) fn redeem(&self, database: &str, key: K) -> Option<V> {
-        let mut tickets = self.0.lock();
-        let at = (tickets.iter()).rposition(|it| it.key == key && it.database == database)?;
-        let ticket = tickets.remove(at);
-        ticket.expiry.abort();
-        Some(ticket.value)
+    pub(super) fn get(&self, database: &str, key: K) -> Option<V>
+    where
+        V: Clone,
+    {
+        let tickets = self.0.lock();
+        tickets
+            .iter()
+            .rfind(|it| it.key == key && it.database == database)
+            .map(|it| it.value.clone())
     }
 }

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::journal::{History, Journal};
+use super::tickets::LIFETIME;
 use super::{changed, other_history};
 use crate::replica::handle::Handle;
 use crate::sessions::export::{Export, run_blocking};
@@ -24,13 +25,26 @@ const MAX_FIRST_GENERATION: u64 = 1 << 31;
 const PAUSE_FACTOR: u32 = 9;
 const PAUSE_PER_REQUEST: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// A generation ends once it has this many frames. A client then checkpoints its WAL.
+const GENERATION_FRAMES: u32 = 1000;
+const PROMISED_FACTOR: u32 = 4;
 /// How often an update checks whether this node's log has caught up with the quorum's.
 const LOG_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How long an update waits for an import that is replacing the database.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The content of a database at one moment. `None` if it does not exist yet.
-pub(in crate::web) type Snapshot = Option<Export>;
+pub(in crate::web) type Snapshot = Option<Arc<Export>>;
+
+/// Why a history is brought up to date.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reason {
+    Sync,
+    /// A client opens a replica, and may download the database next.
+    Probe,
+    /// A client needs the start of this generation, which may be the next one.
+    Download(u32),
+}
 
 /// The updaters of the databases that have had requests.
 #[derive(Default)]
@@ -59,6 +73,8 @@ pub(super) struct Updater {
     requests: AtomicU32,
     /// That of `last`, for those who must not wait.
     history: Mutex<Option<History>>,
+    /// When a client was last told of the next generation.
+    probed: Mutex<Option<Instant>>,
     last: tokio::sync::Mutex<Option<Update>>,
 }
 
@@ -81,20 +97,22 @@ impl Updater {
         let mut last = self.last.lock().await;
         match *last {
             Some(shared) if shared.number > arrived => Ok(shared),
-            _ => Ok(self.run(handle, name, &mut last, false).await?.0),
+            _ => Ok(self.run(handle, name, &mut last, Reason::Sync).await?.0),
         }
     }
 
-    /// Returns a generation that starts with the current state, and that state. Begins a history if there is none.
-    pub(super) async fn start_generation(
+    /// Returns the history and the current state. Begins a history if there is none.
+    pub(super) async fn current(
         &self,
         handle: &Handle,
         name: &str,
-    ) -> Result<(u32, Snapshot), Failure> {
+        reason: Reason,
+    ) -> Result<(History, Snapshot), Failure> {
+        *self.probed.lock() = Some(Instant::now());
         let (update, snapshot) = self
-            .run(handle, name, &mut *self.last.lock().await, true)
+            .run(handle, name, &mut *self.last.lock().await, reason)
             .await?;
-        Ok((update.history.generation, snapshot))
+        Ok((update.history, snapshot))
     }
 
     async fn run(
@@ -102,10 +120,13 @@ impl Updater {
         handle: &Handle,
         name: &str,
         last: &mut Option<Update>,
-        starts: bool,
+        reason: Reason,
     ) -> Result<(Update, Snapshot), Failure> {
         // A new replica does not wait: its own download takes much longer.
-        if let Some(until) = last.and_then(|it| it.busy_until).filter(|_| !starts) {
+        if let Some(until) = last
+            .and_then(|it| it.busy_until)
+            .filter(|_| reason == Reason::Sync)
+        {
             sleep_until(until).await;
         }
         let (number, begun) = (
@@ -129,20 +150,27 @@ impl Updater {
         }
         let mut history = match known {
             Some(history) => history,
-            None if starts => History::new(first_generation(handle)?, index),
+            None if reason == Reason::Probe => History::new(first_generation(handle)?, index),
             None => return Err(other_history()),
         };
-        let snapshot = snapshot.map(Arc::new);
         let changed = snapshot
             .as_ref()
             .filter(|_| known.is_some() && !pages.is_empty());
         let is_in_demand = changed.is_some() && others > 0;
-        if known.is_none() || changed.is_some() || starts && history.frames > 0 {
+        let starts = reason == Reason::Download(history.generation + 1);
+        if known.is_none() || changed.is_some() || starts {
             journal.begin(known).await?;
             if let Some(snapshot) = changed {
-                journal.append(&mut history, snapshot, pages).await?;
+                // If the size started the next generation, a client that was told of it could not download its start.
+                let is_promised = self.probed.lock().is_some_and(|it| it.elapsed() < LIFETIME);
+                let is_full = !starts
+                    && history.frames
+                        >= GENERATION_FRAMES * if is_promised { PROMISED_FACTOR } else { 1 };
+                journal
+                    .append(&mut history, snapshot, pages, is_full)
+                    .await?;
             }
-            if starts && history.frames > 0 {
+            if starts {
                 history.next_generation();
             }
             journal.commit(history).await?;
@@ -156,8 +184,7 @@ impl Updater {
             busy_until: is_busy.then(|| Instant::now() + pause),
         };
         (*last, *self.history.lock()) = (Some(update), Some(history));
-        let snapshot = snapshot.map(|it| Arc::into_inner(it).ok_or_else(Failure::engine_failed));
-        Ok((update, snapshot.transpose()?))
+        Ok((update, snapshot))
     }
 }
 
@@ -172,7 +199,7 @@ async fn snapshot(handle: &Handle, name: &str) -> Result<(Snapshot, Index), Fail
     match Export::newest(handle, name, BUSY_TIMEOUT).await {
         Ok(export) => {
             let index = export.index;
-            Ok((Some(export), index))
+            Ok((Some(Arc::new(export)), index))
         }
         Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => Ok((None, before)),
         Err(failure) => Err(failure),

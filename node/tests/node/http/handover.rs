@@ -149,7 +149,10 @@ async fn an_idle_transaction_is_rolled_back() {
     let commit = json!([{ "type": "sequence", "sql": "COMMIT" }]);
     let body = json!({ "baton": stream["baton"], "requests": commit });
     let answer = ask(at, "POST /hrana/v2/pipeline", body.to_string()).await;
-    assert_eq!(answer.json()["code"], "STREAM_EXPIRED");
+    assert_eq!(
+        answer.json()["results"][0]["error"]["code"],
+        "STREAM_EXPIRED"
+    );
     pipeline(at, &Value::Null, "CREATE TABLE t(a)").await;
 }
 

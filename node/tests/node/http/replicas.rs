@@ -104,11 +104,19 @@ async fn a_stored_history_is_served_and_other_positions_are_refused() {
     let frames = ask(at, "GET /old/sync/7/1/129", "").await.body;
     let headers: Vec<_> = frames.chunks(FRAME_BYTES).map(header).collect();
     assert_eq!(headers, [[1, 0], [2, 0], [3, 0], [4, 4]]);
-    for end in ["7/5/133", "8/1/129"] {
+    // The second frame of a batch follows an uncommitted one, which any leader may have sent.
+    for (end, generation) in [
+        ("7/5/133", 8),
+        ("8/1/129", 8),
+        ("7/2/130", 7),
+        ("7/6/134", 7),
+        ("8/2/130", 8),
+    ] {
         let answer = ask(at, &format!("GET /old//sync/{end}"), "").await;
         assert_eq!(
             (answer.status, answer.json()),
-            (400, json!({"generation": 8}))
+            (400, json!({"generation": generation})),
+            "{end}"
         );
     }
     for (request, status) in [
@@ -116,8 +124,7 @@ async fn a_stored_history_is_served_and_other_positions_are_refused() {
         ("GET /old/sync/9/1/129", 410),
         ("GET /old/sync/8/3/131", 410),
         ("GET /old/export/7", 410),
-        ("GET /old/sync/7/2/130", 409),
-        ("GET /old/sync/8/2/130", 409),
+        ("GET /old/sync/8/2/3", 409),
         ("GET /ferrolite.users/info", 409),
         ("GET /old/sync/7/0/129", 404),
         ("GET /old/sync/7/5/5", 404),

@@ -73,8 +73,11 @@ async fn an_abandoned_stream_expires() {
     let body = json!({ "baton": left["baton"], "requests": [execute("COMMIT")] });
     let refused = ask(at, "POST /v2/pipeline", body.to_string()).await;
     assert_eq!(
-        (refused.status, &refused.json()["code"]),
-        (400, &json!("STREAM_EXPIRED"))
+        (
+            refused.status,
+            &refused.json()["results"][0]["error"]["code"]
+        ),
+        (200, &json!("STREAM_EXPIRED"))
     );
     let said = post(at, "/db/query", &json!(["SELECT a FROM t"])).await;
     assert_eq!(said["results"][0]["values"], json!([[2]]));

@@ -354,6 +354,7 @@ async fn administration_transfers_and_reads_from_any_node() {
                 let mut node = db.node(&db.servers()[0]).await?;
                 node.leader().await?;
                 node.cluster().await?;
+                node.check_cluster(&Client::builder()).await?;
                 node.describe().await?;
                 node.set_weight(0).await?;
                 (node.statements().await?, node.status().await?, node.typed_status().await?)
@@ -472,6 +473,12 @@ async fn calls_of_a_driver() {
                 for sql in [DEBIT, ROWS, CREDIT, "COMMIT"] {
                     run_on(&mut it.0, sql).await?;
                 }
+            };
+            {
+                run_on(&mut it.0, "BEGIN IMMEDIATE").await?;
+                run_on(&mut it.0, DEBIT).await?;
+                it.0.abandon_transaction().await;
+                run_on(&mut it.0, "ROLLBACK").await?;
             };
             {
                 it.0.interrupt().raise();

@@ -11,7 +11,7 @@ use ferrolite_node::{Certificates, Listener, Node, Options};
 use ferrolite_socket::Socket;
 use ferrolite_tls::{ClientCredentials, Purpose};
 use ferrolite_users::schema::DATABASE;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -92,7 +92,7 @@ async fn streams_follow_the_forwarded_user() {
     let unlocked = app.runs("BEGIN IMMEDIATE; COMMIT", vec![]);
     assert_eq!(soon(unlocked).await, None);
     let (_, refused) = hrana(&follower, &ann, &begun["baton"], &["COMMIT"]).await;
-    assert_eq!(refused["code"], json!("STREAM_EXPIRED"));
+    assert_eq!(refused["results"][0]["error"]["code"], "STREAM_EXPIRED");
     assert_eq!(app.count().await, Some(0));
     stop(vec![leader, follower]).await;
 }

@@ -263,7 +263,8 @@ async fn idle_transactions_roll_back() {
         assert_eq!(rows_once_unlocked(leader).await, Some(0));
         propagate(&nodes, &format!("after demotion {}", node.id())).await;
         let (status, refused) = hrana(node, "ann", "app", &begun["baton"], &["COMMIT"]).await;
-        assert_eq!((status, &refused["code"]), (400, &json!("STREAM_EXPIRED")));
+        let code = &refused["results"][0]["error"]["code"];
+        assert_eq!((status, code), (200, &json!("STREAM_EXPIRED")));
         administer(leader, PROMOTE_ANN).await;
     }
     stop(nodes).await;

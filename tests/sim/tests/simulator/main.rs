@@ -7,6 +7,7 @@ mod disks;
 mod divergence;
 mod follower_reads;
 mod leases;
+mod outcomes;
 mod repair_sources;
 mod schema_changes;
 mod slow_links;

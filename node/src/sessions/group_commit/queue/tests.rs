@@ -103,6 +103,7 @@ impl Write {
         Self {
             number: 0,
             request: WriteRequest {
+                claim: None,
                 sql: sql.into(),
                 params: Arc::new(Params::new(Vec::new())),
                 counters: Counters::default(),

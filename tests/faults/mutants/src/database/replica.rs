@@ -4,6 +4,15 @@ use super::{Mutant, expression, statements, text};
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
+        name: "resolved-without-fence",
+        defect: "a request may run after it was resolved as not committed",
+        edits: &[expression(
+            "node/src/replica/claims.rs",
+            "state.fenced.contains(&ticket.token)",
+            "false",
+        )],
+    },
+    Mutant {
         name: "answer-at-proposal",
         defect: "writes are answered when they are proposed",
         edits: &[expression(

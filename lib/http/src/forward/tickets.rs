@@ -1,0 +1,63 @@
+//! The headers that carry [tickets](ferrolite_wire::outcome) between the node that has received a request and the leader.
+
+use ferrolite_wire::outcome::{Horizon, Ticket};
+use hyper::HeaderMap;
+use hyper::header::{HeaderName, HeaderValue};
+
+use crate::refusal::Refusal;
+
+/// In the responses to another node. An earlier release lacks it, and would run a request that it should resolve.
+pub(crate) const HORIZON: HeaderName = HeaderName::from_static("x-ferrolite-horizon");
+pub(crate) const TICKET: HeaderName = HeaderName::from_static("x-ferrolite-ticket");
+/// The request must not run. It repeats the one with this ticket, and asks for its response.
+pub(crate) const RESOLVE: HeaderName = HeaderName::from_static("x-ferrolite-resolve");
+
+/// The ticket that an attempt of a request has.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Ticketing {
+    /// The headers stay as they are.
+    None,
+    /// It gets one if the leader supports them.
+    Wanted,
+    Issued(Ticket),
+    Resolving(Ticket),
+}
+
+impl Ticketing {
+    /// Sets the headers of a request for a leader with this horizon.
+    pub(crate) fn apply(
+        &mut self,
+        horizon: Option<Horizon>,
+        headers: &mut HeaderMap,
+    ) -> Result<(), Refusal> {
+        let mut token = [0; 16];
+        match (*self, horizon) {
+            (Self::Resolving(ticket), Some(_)) => put(headers, RESOLVE, ticket),
+            (Self::Resolving(_), None) => {
+                return Err(Refusal::bad_request("the leader cannot resolve outcomes"));
+            }
+            (Self::Wanted, Some(horizon)) if getrandom::fill(&mut token).is_ok() => {
+                let ticket = Ticket {
+                    horizon,
+                    token: u128::from_le_bytes(token),
+                };
+                put(headers, TICKET, ticket);
+                *self = Self::Issued(ticket);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn put(headers: &mut HeaderMap, name: HeaderName, value: impl ToString) {
+    headers.extend(HeaderValue::try_from(value.to_string()).map(|value| (name, value)));
+}
+
+pub(crate) fn ticket(headers: &HeaderMap, name: HeaderName) -> Option<Ticket> {
+    Ticket::parse(headers.get(name)?.to_str().ok()?)
+}
+
+pub(super) fn take_horizon(headers: &mut HeaderMap) -> Option<Horizon> {
+    Horizon::parse(headers.remove(HORIZON)?.to_str().ok()?)
+}

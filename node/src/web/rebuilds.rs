@@ -1,0 +1,170 @@
+//! Keeps a table rebuild from deleting the rows that refer to the table.
+//!
+//! A migration turns foreign keys off, copies a table, and drops the original. Many HTTP clients give each statement a session of its own,
+//! so that the PRAGMA is lost and DROP TABLE would run the ON DELETE actions. The setting cannot outlive its session, because the next one
+//! may be another client's. DROP TABLE therefore looks for two signs of such a migration: a PRAGMA of the same user that had no effect, and
+//! a table with the name of a copy. With both, it runs without foreign keys. With only the PRAGMA, it is refused if it would change another
+//! table. So it is with only the copy, if an earlier leader may have received the PRAGMA.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use ferrolite_http::Permit;
+use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_wire::{ErrorCode, Value};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::pool::PooledSession;
+use crate::sessions::client_database::ClientDatabase;
+use crate::sessions::failure::Failure;
+use crate::sessions::internal_queries::query;
+
+/// How long a lost PRAGMA counts, unless its user turns foreign keys on again.
+const LIFETIME: Duration = Duration::from_secs(3600);
+const MAX_LOST: usize = 1024;
+/// What migration tools add to a table's name for its copy.
+const COPY_WORDS: [&str; 6] = ["new", "temp", "tmp", "temporary", "copy", "backup"];
+
+/// The last `PRAGMA foreign_keys` of a session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Intent {
+    None,
+    On,
+    Off,
+    /// Only PRAGMAs have followed it.
+    OffUnused,
+}
+
+/// The databases and users whose sessions have ended with [`Intent::OffUnused`].
+#[derive(Default)]
+pub(super) struct Rebuilds(Mutex<VecDeque<(String, Permit, Instant)>>);
+
+/// A DROP TABLE statement.
+pub(super) struct Dropped {
+    table: String,
+    has_lost_pragma: bool,
+}
+
+fn is_of(session: &PooledSession, (database, sender, _): &(String, Permit, Instant)) -> bool {
+    *database == session.database.name && sender.has_sender_of(&session.permit)
+}
+
+impl Rebuilds {
+    pub(super) fn close(&self, session: &PooledSession, intent: Intent) {
+        if intent == Intent::OffUnused {
+            let mut lost = self.0.lock();
+            lost.retain(|it| !is_of(session, it));
+            lost.truncate(MAX_LOST);
+            lost.push_front((
+                session.database.name.clone(),
+                session.permit.clone(),
+                Instant::now(),
+            ));
+        }
+    }
+
+    /// Examines the first statement of `sql` before it runs.
+    pub(super) fn examine(
+        &self,
+        session: &PooledSession,
+        intent: &mut Intent,
+        sql: &str,
+    ) -> Option<Dropped> {
+        let mut words = Scanner::new(sql)
+            .skip_while(|it| it.is(";"))
+            .take_while(|it| !it.is(";"));
+        let first = words.next()?;
+        if first.is("PRAGMA") {
+            let value = words
+                .skip_while(|it| !it.value().eq_ignore_ascii_case("foreign_keys"))
+                .nth(2)?;
+            let is_off = ["0", "off", "no", "false"]
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(&value.value()));
+            *intent = if is_off {
+                Intent::OffUnused
+            } else {
+                Intent::On
+            };
+            self.0.lock().retain(|it| is_off || !is_of(session, it));
+            return None;
+        }
+        if *intent == Intent::OffUnused {
+            *intent = Intent::Off;
+        }
+        if !first.is("DROP") || !words.next()?.is("TABLE") || *intent == Intent::On {
+            return None;
+        }
+        let is_recent = |it: &(_, _, Instant)| is_of(session, it) && it.2.elapsed() < LIFETIME;
+        Some(Dropped {
+            table: words.last()?.value().to_ascii_lowercase(),
+            has_lost_pragma: *intent == Intent::Off || self.0.lock().iter().any(is_recent),
+        })
+    }
+}
+
+impl Dropped {
+    /// Returns whether it has turned foreign keys off for the statement.
+    pub(super) async fn prepare(self, database: &mut ClientDatabase) -> Result<bool, Failure> {
+        // The queries are not among the request's results.
+        let claim = database.release_claim();
+        let decided = self.decide(database).await;
+        database.claim = claim;
+        decided
+    }
+
+    async fn decide(&self, database: &mut ClientDatabase) -> Result<bool, Failure> {
+        let since_change = database.handle.time_since_leader_change();
+        if !self.has_lost_pragma && since_change.is_none_or(|it| it >= LIFETIME) {
+            return Ok(false);
+        }
+        let name = || vec![Value::from(self.table.as_str())];
+        let similar =
+            "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND instr(lower(name), ?)";
+        let is_copy = |it: &Value| matches!(it, Value::Text(name) if self.is_copy(name));
+        let has_copy = query(database, similar, name())
+            .await?
+            .iter()
+            .flatten()
+            .any(is_copy);
+        if !has_copy && !self.has_lost_pragma
+            || query(database, "PRAGMA foreign_keys", Vec::new()).await? == [[Value::Integer(0)]]
+        {
+            return Ok(false);
+        }
+        if has_copy && self.has_lost_pragma {
+            database.session()?.sql.enforce_foreign_keys(false);
+            return Ok(true);
+        }
+        let children = r#"SELECT s.name, format('SELECT 1 FROM "%w" WHERE "%w" IS NOT NULL LIMIT 1', s.name, k."from")
+            FROM sqlite_schema s, pragma_foreign_key_list(s.name) k
+            WHERE s.type = 'table' AND lower(s.name) <> ?1 AND lower(k."table") = ?1 AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')"#;
+        for child in query(database, children, name()).await? {
+            if let [Value::Text(child), Value::Text(rows)] = child.as_slice()
+                && !query(database, rows, Vec::new()).await?.is_empty()
+            {
+                let message = format!(
+                    "DROP TABLE {} would delete or change rows of {child}, and seems to be part of a migration whose PRAGMA foreign_keys = OFF \
+                     has no effect; send that PRAGMA in the same stream or script, before any BEGIN, as migrate() and executeMultiple() do. \
+                     To run the ON DELETE actions, delete the table's rows first",
+                    self.table
+                );
+                return Err(Failure::new(ErrorCode::CONSTRAINT_FOREIGNKEY, message));
+            }
+        }
+        Ok(false)
+    }
+
+    fn is_copy(&self, name: &str) -> bool {
+        let rests = [
+            name.strip_prefix(&self.table),
+            name.strip_suffix(&self.table),
+        ];
+        let mut words = rests
+            .into_iter()
+            .flatten()
+            .flat_map(|it| it.split(|c: char| !c.is_alphabetic()));
+        words.any(|word| COPY_WORDS.contains(&word))
+    }
+}
