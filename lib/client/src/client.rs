@@ -11,18 +11,19 @@
 //! | the statement [may have ended the server](crate::losses) | error | *unknown* | *unknown* | |
 //! | any other failure | error | error | error | error |
 //!
+//! Before a lost response counts as *unknown*, the client [asks the leader](crate::session::outcome).
+//!
 //! A script is a string of several statements. Its first statements may have taken effect before a later one was
 //! rejected. Before sending a script on an idle connection, the client checks that the server is still the leader.
 
 use std::sync::Arc;
 
-use ferrolite_wire::{ErrorCode, Response};
+use ferrolite_wire::Response;
 use tokio::time::Instant;
 
 use crate::config::{Builder, Config};
-use crate::connection::{check, is_not_leader};
+use crate::contract::{Contract, Verdict, is_failover};
 use crate::discovery::{Backoff, Servers};
-use crate::error::CallError;
 use crate::pool::{Pool, PooledSession, Purpose};
 use crate::session::{Call, OpenParams, exec_result};
 use crate::session_ref::SessionRef;
@@ -98,6 +99,18 @@ impl Client {
             ..self.pool.config.clone()
         };
         self.with_config(self.database(), config)
+    }
+
+    /// Returns a client for the same database through which nothing can be changed: neither with SQL, nor by an import or administration.
+    #[must_use]
+    pub fn read_only(&self) -> Self {
+        self.with_config(
+            self.database(),
+            Config {
+                is_read_only: true,
+                ..self.pool.config.clone()
+            },
+        )
     }
 
     pub(crate) fn with_config(&self, name: &str, config: Config) -> Self {
@@ -223,7 +236,7 @@ impl Client {
             match rows {
                 Err(error)
                     if call.effect == Effect::Read
-                        && is_transient(&error)
+                        && is_failover(&error)
                         && Instant::now() < deadline => {}
                 other => return other,
             }
@@ -284,47 +297,29 @@ impl Client {
             if call.effect == Effect::Script {
                 self.confirm_leader(&mut session).await;
             }
-            let (error, again) = match session.start(call).await {
-                Ok(answer) if is_not_leader(&answer) => {
-                    self.forget(&mut session);
-                    let error = as_error(answer);
-                    match session.is_partly_committed(call, &error) {
-                        true => (error.outcome_unknown(), false),
-                        false => (error, true),
-                    }
+            let mut failure = match session.attempt(call).await {
+                Ok(first) => return Ok((session, first)),
+                Err(failure) => failure,
+            };
+            if is_failover(&failure.error) && !session.is_closed() {
+                self.forget(&mut session);
+                failure.server = None;
+            }
+            let (again, error) = match Contract::default().failed(call.outline(), failure) {
+                Verdict::Repeat(error) => (true, error),
+                Verdict::Fail(error) | Verdict::Lost(error) => {
+                    let may_apply_twice =
+                        self.pool.config.retry_writes && call.effect == Effect::Write;
+                    (
+                        may_apply_twice && error.is_outcome_unknown() && !error.is_server_lost(),
+                        error,
+                    )
                 }
-                Ok(answer) if is_leadership_lost(&answer) => {
-                    self.forget(&mut session);
-                    self.lost(call, as_error(answer))
-                }
-                Ok(answer) => return session.check(call, answer).map(|first| (session, first)),
-                Err(CallError::NotSent(error)) => {
-                    let again = is_transient(&error);
-                    (error, again)
-                }
-                Err(CallError::Sent(error)) => self.lost(call, error),
             };
             drop(session);
             if !again || !backoff.pause(deadline).await {
                 return Err(error);
             }
-        }
-    }
-
-    /// Handles a request that received no response.
-    fn lost(&self, call: &Call, error: Error) -> (Error, bool) {
-        match call.effect {
-            // BEGIN is the only transaction control statement that gets here, and it was rolled back with its
-            // connection.
-            Effect::Read | Effect::Transaction => {
-                let again = is_transient(&error) || error.is_outcome_unknown();
-                (error, again)
-            }
-            Effect::Write => {
-                let again = self.pool.config.retry_writes && !error.is_server_lost();
-                (error.outcome_unknown(), again)
-            }
-            Effect::Script => (error.outcome_unknown(), false),
         }
     }
 
@@ -340,32 +335,6 @@ impl Client {
             Ok(leader) if leader == session.address() => {}
             _ => self.forget(session),
         }
-    }
-}
-
-fn is_leadership_lost(response: &Response) -> bool {
-    matches!(response, Response::Failure { code, .. } if *code == ErrorCode::IOERR_LEADERSHIP_LOST)
-}
-
-/// Converts a FAILURE response to an error.
-fn as_error(response: Response) -> Error {
-    match check(response) {
-        Err(error) => error,
-        Ok(other) => Error::UnexpectedAnswer {
-            request: "a statement",
-            answer: other.name(),
-        },
-    }
-}
-
-/// Whether an error is transient, so that a retry may succeed.
-fn is_transient(error: &Error) -> bool {
-    match error {
-        Error::ConnectionLost { .. } | Error::Connect { .. } | Error::Closed => true,
-        Error::Server { code, .. } => {
-            *code == ErrorCode::IOERR_LEADERSHIP_LOST || error.is_not_leader()
-        }
-        _ => false,
     }
 }
 

@@ -7,6 +7,7 @@ use ferrolite_wire::{Secret, heartbeat};
 
 use crate::access::{Access, ClientCredentials, Login};
 use crate::host::Host;
+use crate::identity::Identity;
 use crate::stale::Staleness;
 use crate::{Client, Error, Node, Result, StaleClient};
 
@@ -21,6 +22,9 @@ pub(crate) struct Config {
     pub(crate) silence_timeout: Duration,
     pub(crate) retry_deadline: Duration,
     pub(crate) retry_writes: bool,
+    pub(crate) resolves_outcomes: bool,
+    pub(crate) is_read_only: bool,
+    pub(crate) identity: Identity,
     pub(crate) max_connections: usize,
     pub(crate) max_answer_bytes: u64,
     /// The SQL that each connection runs first.
@@ -39,7 +43,7 @@ pub struct Builder {
     servers: Vec<String>,
     database: String,
     pub(crate) access: Access,
-    config: Config,
+    pub(crate) config: Config,
 }
 
 impl Default for Builder {
@@ -54,6 +58,9 @@ impl Default for Builder {
                 silence_timeout: Duration::from_secs(3),
                 retry_deadline: Duration::from_secs(10),
                 retry_writes: false,
+                resolves_outcomes: true,
+                is_read_only: false,
+                identity: Identity::default(),
                 max_connections: 16,
                 max_answer_bytes: 1024 * 1024 * 1024,
                 setup: None,
@@ -70,6 +77,27 @@ impl Builder {
     /// reachable server is enough; the client discovers the others.
     pub fn servers<S: Into<String>>(mut self, servers: impl IntoIterator<Item = S>) -> Self {
         self.servers.extend(servers.into_iter().map(Into::into));
+        self.config.identity = Identity::new(self.servers.clone());
+        self
+    }
+
+    /// Accepts only the cluster to which the clients of `other` belong. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn same_cluster_as(mut self, other: &Self) -> Self {
+        self.config.identity = other.config.identity.clone();
+        self
+    }
+
+    /// The identity of that cluster, once it is known. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn cluster_identity(&self) -> Option<u64> {
+        self.config.identity.cluster()
+    }
+
+    /// Sets whether the client asks the next leader about a write whose response was lost, until the
+    /// [retry deadline](Self::retry_deadline). Otherwise it reports an unknown outcome at once. Default: true.
+    pub fn resolve_outcomes(mut self, resolves: bool) -> Self {
+        self.config.resolves_outcomes = resolves;
         self
     }
 

@@ -18,6 +18,7 @@
 
 mod abandon;
 mod run;
+mod tickets;
 mod transaction_state;
 
 use std::io;
@@ -25,6 +26,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_socket::{Socket, Transport};
+use ferrolite_wire::outcome::{self, Horizon};
 use ferrolite_wire::state_report::StateReport;
 use ferrolite_wire::{
     ErrorCode, Header, Progress, Request, Response, Version, decode_response, heartbeat,
@@ -34,10 +36,13 @@ use tokio::task::coop::{consume_budget, unconstrained};
 use tokio::time::{Instant, timeout};
 
 use self::abandon::{AbandonGuard, Abandoned};
+use self::tickets::Tickets;
+pub(crate) use self::transaction_state::Expectation;
 use self::transaction_state::Tracker;
-pub(crate) use self::transaction_state::{Expectation, TransactionState};
+pub use self::transaction_state::TransactionState;
 use crate::access::{Login, explain, secure_socket};
 use crate::config::Config;
+use crate::contract::read_only;
 use crate::dial::{UNIX_PREFIX, dial, is_local};
 use crate::error::CallError;
 use crate::liveness::Liveness;
@@ -84,6 +89,8 @@ pub(crate) struct Connection {
     received: BytesMut,
     state: State,
     transaction: Tracker,
+    pub(crate) tickets: Tickets,
+    is_read_only: bool,
     /// The response to an abandoned [`Kind::Preparation`].
     late: Option<Box<Response>>,
     max_answer_bytes: u64,
@@ -158,19 +165,11 @@ impl Connection {
         Ok(Self {
             socket: Some(socket),
             address: address.to_owned(),
-            cluster_address: None,
-            sending: BytesMut::new(),
-            received: BytesMut::new(),
             state: State::Ready,
-            transaction: Tracker::default(),
-            late: None,
             max_answer_bytes: config.max_answer_bytes,
             liveness: Liveness::new(Some(config)),
-            has_timed_out: false,
-            run: None,
-            vanished: None,
-            busy_poll: false,
-            is_interrupting: false,
+            is_read_only: config.is_read_only,
+            ..Self::closed()
         })
     }
 
@@ -219,6 +218,8 @@ impl Connection {
             received: BytesMut::new(),
             state: State::Closed,
             transaction: Tracker::default(),
+            tickets: Tickets::default(),
+            is_read_only: false,
             late: None,
             max_answer_bytes: 0,
             liveness: Liveness::new(None),
@@ -232,6 +233,14 @@ impl Connection {
 
     pub(crate) fn address(&self) -> &str {
         &self.address
+    }
+
+    /// The server's cluster, if it has named one.
+    pub(crate) fn cluster(&self) -> Option<u64> {
+        self.tickets
+            .horizon
+            .map(|it| it.cluster)
+            .filter(|it| *it != 0)
     }
 
     /// Whether the server is the node that the application embeds.
@@ -341,14 +350,21 @@ impl Connection {
 
     /// Sends a complete request. Its response is then outstanding.
     async fn send(&mut self, request: &Request, kind: Kind) -> Result<(), CallError> {
+        let ticket = self.tickets.next.take();
+        if self.is_read_only {
+            read_only::permit(request).map_err(CallError::NotSent)?;
+        }
         if self.is_in_memory() {
             // A call to an embedded node may never have to wait, but must still let other tasks run.
             consume_budget().await;
         }
         self.drain().await.map_err(CallError::NotSent)?;
         self.sending.clear();
+        if let Some(ticket) = ticket {
+            ticket.encode(&mut self.sending);
+        }
         if matches!(request, Request::Leader) && !self.liveness.has_heartbeats() {
-            self.sending.extend_from_slice(heartbeat::REQUEST);
+            self.sending.extend_from_slice(outcome::REQUEST);
         } else {
             request
                 .encode(&mut self.sending)
@@ -493,8 +509,22 @@ impl Connection {
                     self.transaction.receive(report);
                     continue;
                 }
+                Ok(Progress::Message(header, body))
+                    if let Some(horizon) = Horizon::decode(header, &body) =>
+                {
+                    self.tickets.horizon = Some(horizon);
+                    continue;
+                }
                 Ok(Progress::Message(header, body)) => return Ok((header, body)),
                 Ok(Progress::Partial { reserve_bytes }) => reserve_bytes,
+                Err(_) if self.received.starts_with(b"HTTP/") => {
+                    self.close();
+                    let reason = "this port serves only HTTP, as that of a proxy does; use the addresses of the nodes".to_owned();
+                    return Err(Error::Denied {
+                        address: self.address.clone(),
+                        reason,
+                    });
+                }
                 Err(source) => return Err(self.broken(source)),
             };
             // Parts of the response extend the response timeout; heartbeats do not.

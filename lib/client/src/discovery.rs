@@ -25,6 +25,7 @@ use crate::config::Config;
 use crate::connection::{Connection, unexpected};
 use crate::error::CallError;
 use crate::host::Host;
+use crate::identity::{Identity, Sightings};
 use crate::{Error, Result};
 
 /// The interval between probes of successive servers.
@@ -71,6 +72,7 @@ impl Backoff {
 #[derive(Debug)]
 pub(crate) struct Servers {
     list: Mutex<List>,
+    identity: Identity,
     /// The embedded node, which knows the members without a request.
     host: Option<Arc<dyn Host>>,
 }
@@ -89,6 +91,7 @@ impl Servers {
     pub(crate) fn new(seeds: Vec<String>, config: &Config) -> Self {
         Self {
             host: config.host.clone(),
+            identity: config.identity.clone(),
             list: Mutex::new(List {
                 seeds,
                 members: Vec::new(),
@@ -157,6 +160,7 @@ impl Servers {
             }
             match found {
                 Ok(Some(mut connection)) => {
+                    self.identity.found(&connection, &results.sightings, true);
                     if !self.leads(connection.address()) {
                         return Ok(connection);
                     }
@@ -167,7 +171,7 @@ impl Servers {
                 }
                 Ok(None) => match results.denied {
                     Some(denied) if !results.may_succeed_later => return Err(denied),
-                    _ => {}
+                    _ => self.identity.missed(&results.sightings),
                 },
                 Err(_) => {
                     attempts.push("the deadline passed before all servers had answered".to_owned())
@@ -198,7 +202,7 @@ impl Servers {
         }
         // Dropping the set cancels the remaining probes.
         while let Some(joined) = probes.join_next().await {
-            match joined {
+            match joined.inspect(|it| results.sightings.note(&it.connection)) {
                 Ok(Probe {
                     connection: Ok(connection),
                     leader,
@@ -278,7 +282,12 @@ impl Servers {
             let left = deadline.saturating_duration_since(Instant::now());
             let is_left = !round.is_empty();
             let asked = self.probe_readers(config, round, preferred.as_deref(), &mut results);
-            if let Ok(Some(mut connection)) = timeout(left, asked).await {
+            let found = timeout(left, asked).await;
+            if matches!(found, Ok(None)) && tried.is_empty() {
+                self.identity.missed(&results.sightings);
+            }
+            if let Ok(Some(mut connection)) = found {
+                self.identity.found(&connection, &results.sightings, false);
                 let knows_members = !self.list.lock().members.is_empty();
                 if knows_members || self.refresh(&mut connection).await.is_ok() {
                     return Ok(connection);
@@ -321,7 +330,10 @@ impl Servers {
                         .flatten(),
                 }
             };
-            match next.await {
+            match next
+                .await
+                .map(|it| it.inspect(|it| results.sightings.note(&it.connection)))
+            {
                 Some(Ok(Probe {
                     address,
                     connection: Ok(connection),
@@ -355,11 +367,12 @@ impl Servers {
         {
             Response::Nodes { mut nodes, .. } => {
                 nodes.sort_by_key(|node| node.role);
-                let members = nodes
+                let members: Vec<_> = nodes
                     .into_iter()
                     .map(|node| node.address)
                     .take(MAX_SERVERS)
                     .collect();
+                self.identity.set_members(members.clone());
                 self.list.lock().members = members;
                 Ok(())
             }
@@ -378,6 +391,7 @@ struct RoundResults {
     denied: Option<Error>,
     /// Whether another server may accept the client in a later round.
     may_succeed_later: bool,
+    sightings: Sightings,
 }
 
 impl RoundResults {
@@ -434,6 +448,7 @@ async fn probe(address: String, delay: Duration, config: Config) -> Probe {
     let ask = async {
         let mut connection = Connection::open(&address, &config).await?;
         let leader = connection.leader().await?;
+        config.identity.check(&connection)?;
         Ok((connection, leader))
     };
     let asked = timeout(config.connect_timeout, ask)

@@ -8,7 +8,7 @@
 //! | no leader or server found, connection lost before or outside a write | no | yes | no |
 //! | busy, too stale, all connections in use | no | yes | no |
 //! | not the leader | no | yes | no |
-//! | connection or leadership lost after a write was sent | unknown | no | yes |
+//! | connection or leadership lost after a write was sent, and no leader could tell its outcome | unknown | no | yes |
 //! | busy or not the leader, after a part of a script may have been committed | unknown | no | yes |
 //! | the server was lost while it ran the statement | as for a lost connection | no | only for a write |
 //! | the server rejects the client or is not trusted | no | no | no |
@@ -209,14 +209,26 @@ pub enum Error {
     /// The caller's reader or writer failed during an import or export.
     #[error("local I/O failed: {0}")]
     LocalIo(#[source] io::Error),
+    /// A call of several statements has failed for a transient reason after some of them had committed. It must not be repeated as a whole.
+    #[error(
+        "the call was partly applied: {committed} of its statements or transactions had committed before: {reason}"
+    )]
+    PartlyApplied {
+        /// The number of commits that are known.
+        committed: u64,
+        /// The error of the next statement.
+        reason: Box<Error>,
+    },
 }
 
 impl Error {
     /// Whether a write was sent and its outcome is unknown. Before retrying, check whether it was applied, or make it
     /// idempotent.
     pub fn is_outcome_unknown(&self) -> bool {
-        matches!(self, Self::OutcomeUnknown { .. })
-            || matches!(self, Self::Server { code, .. } if *code == ErrorCode::IOERR_LEADERSHIP_LOST)
+        matches!(
+            self,
+            Self::OutcomeUnknown { .. } | Self::PartlyApplied { .. }
+        ) || matches!(self, Self::Server { code, .. } if *code == ErrorCode::IOERR_LEADERSHIP_LOST)
     }
 
     /// Whether the call, or the whole transaction, can be retried: nothing was applied and the cause is transient.
@@ -236,7 +248,9 @@ impl Error {
     /// Whether this is or wraps [`Error::ServerLost`].
     pub fn is_server_lost(&self) -> bool {
         match self {
-            Self::OutcomeUnknown { reason } => reason.is_server_lost(),
+            Self::OutcomeUnknown { reason } | Self::PartlyApplied { reason, .. } => {
+                reason.is_server_lost()
+            }
             error => matches!(error, Self::ServerLost { .. }),
         }
     }

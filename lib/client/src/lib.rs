@@ -72,6 +72,8 @@ mod changes_stream;
 mod client;
 mod config;
 mod connection;
+#[doc(hidden)]
+pub mod contract;
 mod convert;
 mod coordination;
 mod dial;
@@ -80,6 +82,7 @@ pub mod driver;
 mod error;
 #[doc(hidden)]
 pub mod host;
+mod identity;
 mod liveness;
 mod loan;
 mod losses;

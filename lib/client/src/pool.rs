@@ -20,8 +20,9 @@ pub(crate) use self::slots::Purpose;
 use self::slots::{LateWriter, Slot, Slots};
 use crate::config::Config;
 use crate::connection::{Connection, TransactionState};
+use crate::contract::read_only;
 use crate::discovery::{Servers, connect_to};
-use crate::session::OpenParams;
+use crate::session::{OpenParams, Resolver};
 use crate::stale::PreferredServer;
 use crate::{Result, Session};
 
@@ -125,8 +126,25 @@ impl Pool {
     }
 
     pub(crate) fn session(&self, connection: Connection) -> Session {
-        let (open_params, setup) = (self.open_params.clone(), self.config.setup.clone());
-        Session::new(connection, open_params, setup)
+        let (config, servers) = (self.config.clone(), Arc::clone(&self.servers));
+        let setup = match config.is_read_only {
+            true => Some(
+                format!(
+                    "{}; {}",
+                    read_only::SETUP,
+                    config.setup.as_deref().unwrap_or_default()
+                )
+                .into(),
+            ),
+            false => config.setup.clone(),
+        };
+        let resolves = config.resolves_outcomes && self.open_params.staleness.is_none();
+        Session::new(
+            connection,
+            self.open_params.clone(),
+            setup,
+            resolves.then(|| Box::new(Resolver { config, servers })),
+        )
     }
 
     fn lend(self: &Arc<Self>, session: Session, slot: Slot) -> PooledSession {

@@ -9,6 +9,7 @@
 
 mod call;
 mod guard;
+pub(crate) mod outcome;
 mod preparation;
 
 use std::sync::Arc;
@@ -16,10 +17,10 @@ use std::sync::Arc;
 use ferrolite_wire::{ENGINE_RESTARTED_NO_STATEMENT_RUN, ErrorCode, NO_STATEMENT_RUN, Response};
 
 pub(crate) use self::call::{Call, PreparedSql};
-use self::guard::Guard;
-pub(crate) use self::guard::Owner;
+pub(crate) use self::outcome::Resolver;
 use self::preparation::Preparations;
 use crate::connection::{Connection, Expectation, Kind, TransactionState, check};
+use crate::contract::{Contract, Failure, Owner};
 use crate::error::CallError;
 use crate::session_ref::SessionRef;
 use crate::sql::state::SessionState;
@@ -59,7 +60,10 @@ pub struct Session {
     pub(crate) connection: Connection,
     open_params: Arc<OpenParams>,
     preparations: Preparations,
-    pub(crate) guard: Guard,
+    resolver: Option<Box<Resolver>>,
+    pub(crate) contract: Contract,
+    /// The owner of its transactions while it has no [`Transaction`].
+    pub(crate) owner: Owner,
     /// Whether a statement may have left settings, temporary objects or attachments.
     has_state: bool,
 }
@@ -70,12 +74,15 @@ impl Session {
         connection: Connection,
         open_params: Arc<OpenParams>,
         setup: Option<Arc<str>>,
+        resolver: Option<Box<Resolver>>,
     ) -> Self {
         Self {
             connection,
             open_params,
             preparations: Preparations::new(setup),
-            guard: Guard::default(),
+            resolver,
+            contract: Contract::default(),
+            owner: Owner::Sql,
             has_state: false,
         }
     }
@@ -86,7 +93,7 @@ impl Session {
             database: String::new(),
             staleness: None,
         };
-        Self::new(Connection::closed(), Arc::new(open_params), None)
+        Self::new(Connection::closed(), Arc::new(open_params), None, None)
     }
 
     /// The address of the server.
@@ -108,7 +115,13 @@ impl Session {
     /// A parameter without a value is then NULL, and the statements that follow an implicit rollback commit on their
     /// own. A [`Transaction`] still protects its statements.
     pub fn disable_checks(&mut self) {
-        self.guard.disable();
+        (self.owner, self.contract.owner) = (Owner::Unchecked, Owner::Unchecked);
+    }
+
+    /// The server's transaction state, or `None` if the session is closed. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn server_state(&self) -> Option<TransactionState> {
+        (!self.is_closed()).then(|| self.connection.transaction())
     }
 
     /// Whether another caller can use the session as if it were new, provided that it is outside a transaction.
@@ -216,50 +229,45 @@ impl Session {
     /// Same as [`transaction`](Self::transaction).
     pub async fn transaction_with(&mut self, mode: TransactionMode) -> Result<Transaction<'_>> {
         let mut call = mode.call();
-        let first = self.run(Effect::Read, &mut call).await?;
+        let first = self.run(&mut call).await?;
         exec_result(&call, first)?;
         Ok(Transaction::new(SessionRef::Borrowed(self), mode))
     }
 
     async fn run_exec(&mut self, mut call: Call) -> Result<ExecResult> {
-        let first = self.run(call.effect, &mut call).await?;
+        let first = self.run(&mut call).await?;
         exec_result(&call, first)
     }
 
     async fn run_stream(&mut self, mut call: Call) -> Result<RowStream<'_>> {
-        let first = self.run(call.effect, &mut call).await?;
+        let first = self.run(&mut call).await?;
         RowStream::new(SessionRef::Borrowed(self), &call, first)
     }
 
-    /// Runs a call without the guard, and returns its first response, with FAILURE converted to an error. `effect`
-    /// determines whether a lost connection means an unknown outcome.
-    async fn run_unguarded(&mut self, effect: Effect, call: &mut Call) -> Result<Response> {
-        let answer = self.start(call).await.map_err(|error| match effect {
-            Effect::Read => error.into_read_error(),
-            _ => error.into_write_error(),
-        })?;
-        self.check(call, answer)
-    }
-
-    /// Converts a FAILURE to an error, which is not retryable if a part of the call may have been committed.
-    pub(crate) fn check(&self, call: &Call, answer: Response) -> Result<Response> {
-        check(answer).map_err(|error| {
-            match error.is_retryable() && self.is_partly_committed(call, &error) {
-                true => error.outcome_unknown(),
-                false => error,
-            }
+    /// Sends a call once, and returns its first response.
+    pub(crate) async fn attempt(&mut self, call: &mut Call) -> Result<Response, Failure> {
+        let (error, was_sent) = match self.start(call).await.map(check) {
+            Ok(Ok(first)) => return Ok(first),
+            Ok(Err(error)) => (error, call.is_sent),
+            Err(CallError::Sent(error)) => (error, true),
+            Err(CallError::NotSent(error)) => (error, false),
+        };
+        Err(Failure {
+            was_sent,
+            is_partly_committed: was_sent && self.is_partly_committed(call, &error),
+            server: self.server_state().filter(|_| !error.is_outcome_unknown()),
+            error,
         })
     }
 
     /// Whether a statement of a script may have committed before a later one failed with `error`.
-    pub(crate) fn is_partly_committed(&self, call: &Call, error: &Error) -> bool {
+    fn is_partly_committed(&self, call: &Call, error: &Error) -> bool {
         let ran_none = matches!(error, Error::Server { code: ErrorCode::IOERR_NOT_LEADER, message }
             if message == NO_STATEMENT_RUN || message == ENGINE_RESTARTED_NO_STATEMENT_RUN);
         let report = self.connection.last_report();
-        call.is_sent
-            && call.runs_scripts()
+        call.runs_scripts()
             && !ran_none
-            && self.guard.course(call).commits_early
+            && self.contract.course(call.outline()).commits_early
             && report.is_none_or(|report| report.is_partly_committed)
     }
 
@@ -274,7 +282,7 @@ impl Session {
 
     async fn prepare_and_send(&mut self, call: &mut Call) -> Result<Response, CallError> {
         call.is_sent = false;
-        let checks = self.guard.checks_parameters();
+        let checks = self.owner != Owner::Unchecked;
         if checks && let Some(sql) = call.unprepared_sql() {
             check_parameter_count(sql, call.values()).map_err(CallError::NotSent)?;
         }
@@ -299,8 +307,30 @@ impl Session {
         call.is_sent = true;
         // BEGIN may wait long for the write lock, but does no work.
         let has_sql = call.effect != Effect::Transaction;
-        let request = call.request(db, statement);
-        self.connection.call_as(request, kind, has_sql).await
+        if self.resolver.is_none() || !self.contract.may_commit(call.outline()) {
+            return self
+                .connection
+                .call_as(call.request(db, statement), kind, has_sql)
+                .await;
+        }
+        let mut is_first = true;
+        loop {
+            let ticket = self.ticket().await;
+            let answer = self
+                .connection
+                .call_as(call.request(db, statement), kind, has_sql)
+                .await;
+            match answer.and_then(|it| check(it).map_err(CallError::Sent)) {
+                Ok(first) => return Ok(first),
+                Err(failure) if outcome::is_stale(&failure) && std::mem::take(&mut is_first) => {}
+                Err(failure) => {
+                    let (step, values) = self
+                        .resolve(ticket, call.outline().steps.len().max(1), failure)
+                        .await?;
+                    return Ok(call.response(step, &values));
+                }
+            }
+        }
     }
 
     /// Returns the transaction states that a call leads to.
@@ -309,7 +339,7 @@ impl Session {
         if outline.steps.iter().any(Option::is_some) {
             return Expectation {
                 meanwhile: TransactionState::Unknown,
-                on_success: TransactionState::known(self.guard.course(call).ends_open),
+                on_success: TransactionState::known(self.contract.course(call.outline()).ends_open),
             };
         }
         // SQLite rolls back the transaction of an interrupted write.

@@ -18,7 +18,7 @@ use crate::{Error, Result};
 
 /// The properties of an SQL string.
 #[derive(Debug, Clone)]
-pub(crate) struct Outline {
+pub struct Outline {
     pub(crate) effect: Effect,
     /// The statements of a script, or a transaction control statement. Empty for any other single statement.
     pub(crate) steps: Vec<Step>,
@@ -28,7 +28,34 @@ pub(crate) struct Outline {
 }
 
 impl Outline {
-    pub(crate) fn of(sql: &str) -> Self {
+    /// One statement that does not control the transaction.
+    pub(crate) fn single(effect: Effect) -> Self {
+        Self {
+            effect,
+            steps: Vec::new(),
+            state: SessionState::None,
+            locks: effect == Effect::Write,
+        }
+    }
+
+    /// A script that is atomic, and leaves the transaction as it was.
+    #[must_use]
+    pub fn atomic_write() -> Self {
+        Self::single(Effect::Write)
+    }
+
+    /// The first statement, if it controls the transaction.
+    pub fn control(&self) -> Option<&Control> {
+        self.steps.first()?.as_ref()
+    }
+
+    pub(crate) fn may_write(&self) -> bool {
+        matches!(self.effect, Effect::Write | Effect::Script)
+    }
+
+    /// Examines an SQL string.
+    #[must_use]
+    pub fn of(sql: &str) -> Self {
         let effect = effect(sql);
         let steps = match effect {
             Effect::Read | Effect::Write => Vec::new(),

@@ -41,7 +41,7 @@ impl<'a> RowStream<'a> {
                 rows,
                 more,
             }) => Ok(Self {
-                commits: call.effect != Effect::Read && !session.guard.in_transaction(),
+                commits: call.effect != Effect::Read && !session.contract.in_transaction(),
                 session,
                 columns: columns.into(),
                 batch: rows.into_iter(),

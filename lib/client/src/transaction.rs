@@ -2,11 +2,11 @@
 
 use ferrolite_wire::Response;
 
+use crate::contract::{Contract, Owner};
 use crate::coordination::retry::is_transient;
 use crate::losses::Losses;
-use crate::session::{Call, Owner, exec_result};
+use crate::session::{Call, exec_result};
 use crate::session_ref::SessionRef;
-use crate::sql::Effect;
 use crate::{Error, ExecResult, FromRow, IntoParams, Result, RowStream};
 
 /// When a transaction acquires the write lock.
@@ -42,6 +42,8 @@ impl TransactionMode {
 pub struct Transaction<'a> {
     session: SessionRef<'a>,
     mode: TransactionMode,
+    /// Whether a result had several batches. The contract does not see an error that follows the first.
+    has_streamed: bool,
 }
 
 impl<'a> Transaction<'a> {
@@ -49,13 +51,17 @@ impl<'a> Transaction<'a> {
         // Other writers wait for the write lock, so busy polling pays off.
         let has_lock = mode == TransactionMode::Immediate;
         session.connection.set_busy_poll(has_lock);
-        session.guard.begin();
-        Self { session, mode }
+        session.contract = Contract::begun();
+        Self {
+            session,
+            mode,
+            has_streamed: false,
+        }
     }
 
     /// Enables the checks that make a retry of this transaction safe.
     pub(crate) fn guarded(mut self) -> Self {
-        self.session.guard.owner = Owner::Retry;
+        self.session.contract.owner = Owner::Retry;
         self
     }
 
@@ -73,12 +79,9 @@ impl<'a> Transaction<'a> {
             }
             _ => None,
         };
-        if self.session.guard.course(call).closes {
-            return self.session.run(call.effect, call).await;
-        }
-        // The statement cannot commit, so a lost connection or leadership has the same meaning as for a read.
-        let result = self.session.run(Effect::Read, call).await;
-        result.map_err(Error::before_commit)
+        let first = self.session.run(call).await?;
+        self.has_streamed |= matches!(&first, Response::Rows(batch) if batch.more);
+        Ok(first)
     }
 
     /// Executes one or more statements without returning rows.
@@ -162,10 +165,11 @@ impl<'a> Transaction<'a> {
     /// Commits the transaction.
     ///
     /// # Errors
-    /// Returns [`Error::OutcomeUnknown`] if the connection or leadership is lost during the commit. After any other
+    /// Returns [`Error::OutcomeUnknown`] if the connection or leadership is lost during the commit, and no leader can tell its
+    /// outcome. After any other
     /// error the transaction is rolled back.
     pub async fn commit(mut self) -> Result<()> {
-        self.session.guard.owner = Owner::Handle;
+        self.session.contract.owner = Owner::Handle;
         self.session.connection.set_busy_poll(false);
         self.run_exec(Call::execute("COMMIT", Vec::new())).await?;
         Ok(())
@@ -177,12 +181,12 @@ impl<'a> Transaction<'a> {
     /// Returns [`Error::Server`] if the server has lost its leadership. Nothing is committed in that case either. A lost
     /// connection is not an error, because it also rolls back.
     pub async fn rollback(mut self) -> Result<()> {
-        self.session.guard.owner = Owner::Handle;
+        self.session.contract.owner = Owner::Handle;
         if self.session.is_closed() {
             return Ok(());
         }
         let mut call = Call::execute("ROLLBACK", Vec::new());
-        let answer = self.session.run(Effect::Read, &mut call).await;
+        let answer = self.session.run(&mut call).await;
         match answer {
             Ok(first) => exec_result(&call, first).map(drop),
             Err(Error::ConnectionLost { .. } | Error::Closed) => Ok(()),
@@ -202,12 +206,11 @@ impl<'a> Transaction<'a> {
 
     /// Rolls back a guarded transaction whose body has failed, and returns whether the cause was transient.
     pub(crate) async fn abort(self) -> bool {
-        let guard = &self.session.guard;
-        if let Some(error) = guard.failure() {
+        if let Some(error) = self.session.contract.loss() {
             return is_transient(&error);
         }
         // If the connection or leadership was lost in the middle of a result, the rollback reveals it.
-        let (has_streamed, was_closed) = (guard.has_streamed(), self.session.is_closed());
+        let (has_streamed, was_closed) = (self.has_streamed, self.session.is_closed());
         let result = self.rollback().await;
         has_streamed && (was_closed || result.is_err_and(|error| is_transient(&error)))
     }
@@ -217,6 +220,6 @@ impl Drop for Transaction<'_> {
     fn drop(&mut self) {
         self.session.connection.set_busy_poll(false);
         self.session.roll_back_now();
-        self.session.guard.reset();
+        self.session.contract = Contract::new(self.session.owner);
     }
 }

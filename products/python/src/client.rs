@@ -4,7 +4,7 @@ use std::io::Seek;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ferrolite_cli::transfer::header;
+use ferrolite_cli::transfer::{header, wal};
 use ferrolite_client::{
     Builder, Certificates, ConversionOptions, ErrorCode, ImportOptions, MigrationOptions,
 };
@@ -97,6 +97,10 @@ impl Client {
         Ok(Session::new(wait(py, self.get()?.driver())?, runtime(py)?))
     }
 
+    fn read_only(&self) -> PyResult<Self> {
+        Ok(Self::of(self.get()?.read_only()))
+    }
+
     fn users(&self) -> PyResult<Users> {
         Ok(Users::of(self.plain()?.users()))
     }
@@ -168,7 +172,12 @@ impl Client {
         let client = self.get()?;
         let refused =
             |error: ferrolite_cli::Error| create("server", &error.to_string(), ErrorCode::NOTADB);
-        let (mut file, header) = py.detach(|| header::open(&path)).map_err(refused)?;
+        let copy = py
+            .detach(|| wal::checkpointed_copy(&path))
+            .map_err(refused)?;
+        let (mut file, header) = py
+            .detach(|| header::open(copy.as_deref().unwrap_or(&path)))
+            .map_err(refused)?;
         file.rewind()?;
         let options = ImportOptions {
             database: client.database().to_owned(),

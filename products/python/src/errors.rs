@@ -20,6 +20,16 @@ pub(crate) fn misuse(message: &str) -> PyErr {
 }
 
 pub(crate) fn of_client(error: &Error) -> PyErr {
+    if let Error::PartlyApplied { committed, .. } = error {
+        let raised = create(
+            "partial",
+            &error.to_string(),
+            ErrorCode::IOERR_LEADERSHIP_LOST,
+        );
+        return Python::attach(|py| raised.value(py).setattr("committed", committed))
+            .err()
+            .unwrap_or(raised);
+    }
     let (kind, code) = match error {
         _ if error.is_outcome_unknown() => ("unknown", ErrorCode::IOERR_LEADERSHIP_LOST),
         _ if error.is_not_leader() => ("unavailable", ErrorCode::IOERR_NOT_LEADER),

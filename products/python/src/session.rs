@@ -1,7 +1,7 @@
 //! The SQL connection behind a `ferrolite.Connection`.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::thread::{self, ThreadId};
 
 use ferrolite_client::Error;
@@ -12,7 +12,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyList, PyTuple};
 use tokio::runtime::Handle;
 
-use crate::errors::misuse;
+use crate::errors::{misuse, of_client};
 use crate::functions;
 use crate::lease::Lease;
 use crate::process::Local;
@@ -42,6 +42,9 @@ pub(crate) struct Session {
     has_given_up: AtomicBool,
     /// A copy of the driver's state, which can be read during a call.
     in_transaction: AtomicBool,
+    has_lost_state: AtomicBool,
+    /// See [`Driver::set_caller`].
+    caller: AtomicU64,
     /// The number of columns of the current result.
     width: AtomicUsize,
 }
@@ -55,6 +58,8 @@ impl Session {
             driver: Local::new(Mutex::new(Some(driver))),
             has_given_up: AtomicBool::new(false),
             in_transaction: AtomicBool::new(false),
+            has_lost_state: AtomicBool::new(false),
+            caller: AtomicU64::new(0),
             width: AtomicUsize::new(0),
         }
     }
@@ -66,10 +71,12 @@ impl Session {
     fn with<T>(&self, act: impl FnOnce(&mut Driver) -> PyResult<T>) -> PyResult<T> {
         let mut driver = self.driver.take_turn()?;
         let driver = driver.as_mut().ok_or_else(|| misuse(CLOSED))?;
+        driver.set_caller(self.caller.load(Ordering::Relaxed));
         let result = act(driver);
         if result.is_err() && self.has_given_up.swap(false, Ordering::Relaxed) {
             driver.disconnect();
         }
+        (self.has_lost_state).store(driver.has_lost_state(), Ordering::Relaxed);
         (self.in_transaction).store(driver.in_transaction(), Ordering::Relaxed);
         result
     }
@@ -102,12 +109,16 @@ async fn complete(
     sql: &Sql,
     runs: u64,
     values: Vec<ferrolite_client::Value>,
+    commits_before: u64,
 ) -> Result<u64, Error> {
-    let mut part = driver.run(sql, runs, values).await?;
+    let mut part = driver.run(sql, runs, values).await;
     loop {
-        match part.summary {
+        match part
+            .map_err(|it| driver.error_of_call(commits_before, it))?
+            .summary
+        {
             Some(summary) => return Ok(summary.rows_affected),
-            None => part = driver.next().await?,
+            None => part = driver.next().await,
         }
     }
 }
@@ -117,6 +128,37 @@ impl Session {
     #[getter]
     fn in_transaction(&self) -> bool {
         self.in_transaction.load(Ordering::Relaxed)
+    }
+
+    #[getter]
+    fn has_lost_state(&self) -> bool {
+        self.has_lost_state.load(Ordering::Relaxed)
+    }
+
+    /// Whether commit() and rollback() have something to do or to report.
+    fn needs_end(&self) -> PyResult<bool> {
+        self.with(|driver| Ok(driver.in_transaction() || driver.has_failed_commit()))
+    }
+
+    fn permit_implicit_begin(&self) -> PyResult<()> {
+        self.with(|driver| driver.permit_implicit_begin().map_err(|it| of_client(&it)))
+    }
+
+    fn commits(&self) -> PyResult<u64> {
+        self.with(|driver| Ok(driver.commits()))
+    }
+
+    fn set_caller(&self, caller: u64) {
+        self.caller.store(caller, Ordering::Relaxed);
+    }
+
+    fn abandon_transaction(&self, py: Python<'_>) -> PyResult<()> {
+        self.with(|driver| {
+            self.wait(py, async {
+                driver.abandon_transaction().await;
+                Ok(())
+            })
+        })
     }
 
     #[getter]
@@ -174,14 +216,20 @@ impl Session {
     }
 
     /// Sends the collected runs, and returns the number of changed rows.
-    fn run_many(&self, py: Python<'_>, runs: &Runs) -> PyResult<u64> {
+    fn run_many(&self, py: Python<'_>, runs: &Runs, commits_before: u64) -> PyResult<u64> {
         let batch = runs.take();
         if batch.runs == 0 {
             return Ok(0);
         }
         self.with(|driver| {
             check(py)?;
-            let work = complete(driver, &runs.statement.get().sql, batch.runs, batch.values);
+            let work = complete(
+                driver,
+                &runs.statement.get().sql,
+                batch.runs,
+                batch.values,
+                commits_before,
+            );
             self.wait(py, work)
         })
     }
@@ -194,13 +242,16 @@ impl Session {
         trace: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<()> {
         self.interrupt.clear();
+        let commits_before = self.commits()?;
         for statement in statements(script) {
             check(py)?;
             if let Some(trace) = trace {
                 trace.call1((statement,))?;
             }
             let sql = Sql::new(statement);
-            self.with(|driver| self.wait(py, complete(driver, &sql, 1, Vec::new())))?;
+            self.with(|driver| {
+                self.wait(py, complete(driver, &sql, 1, Vec::new(), commits_before))
+            })?;
         }
         Ok(())
     }

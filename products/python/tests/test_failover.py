@@ -1,5 +1,6 @@
 """What a program learns when a leader or a connection is lost."""
 
+import asyncio
 import contextlib
 import threading
 
@@ -7,6 +8,7 @@ import pytest
 from support import one, until
 
 import ferrolite
+import ferrolite.aio
 
 
 def test_connections_follow_the_leader(cluster):
@@ -22,8 +24,9 @@ def test_connections_follow_the_leader(cluster):
         with pytest.raises(ferrolite.TransactionAbortedError):
             writing.execute("INSERT INTO t VALUES ('must not commit on its own')")
         assert writing.in_transaction
-    with pytest.raises(ferrolite.TransactionAbortedError):
-        writing.commit()
+    for _ in range(2):
+        with pytest.raises(ferrolite.TransactionAbortedError):
+            writing.commit()
     assert not writing.in_transaction
     begun.execute("INSERT INTO t VALUES ('after')")
     begun.commit()
@@ -60,7 +63,7 @@ def test_transact_loses_and_repeats_nothing(cluster):
         for thread in threads:
             thread.join()
     final = one(cluster.observer, "SELECT n FROM counter")
-    assert len(set(acknowledged)) == len(acknowledged) <= final <= len(acknowledged) + len(unknown)
+    assert len(set(acknowledged)) == len(acknowledged) == final and not unknown
     assert max(acknowledged) <= final
 
 
@@ -71,7 +74,7 @@ def remote(proxy):
         yield db
 
 
-def test_a_lost_response_to_a_write_is_an_unknown_outcome(proxy, remote):
+def test_a_lost_response_to_a_write_is_resolved(proxy, remote):
     def insert(db):
         db.execute("INSERT INTO t VALUES (1)")
 
@@ -87,10 +90,18 @@ def test_a_lost_response_to_a_write_is_an_unknown_outcome(proxy, remote):
     ]
     for count, (marker, call) in enumerate(calls, 1):
         proxy.lose_response_to(marker)
-        with pytest.raises(ferrolite.OutcomeUnknownError) as raised:
-            call()
-        assert not isinstance(raised.value, ferrolite.OperationalError)
-        assert (remote.in_transaction, one(remote, "SELECT count(*) FROM t")) == (False, count)
+        call()
+        assert (proxy.marker, remote.in_transaction, one(remote, "SELECT count(*) FROM t")) == (None, False, count)
+
+    remote.isolation_level = None
+    proxy.lose_response_to("INSERT")
+    cursor = remote.execute("INSERT INTO t VALUES ('é'), (0.5) RETURNING a AS b")
+    assert (cursor.fetchall(), cursor.description[0][0], cursor.rowcount, cursor.lastrowid) == ([("é",), (0.5,)], "b", 2, 6)
+    proxy.lose_response_to("INSERT")
+    with pytest.raises(ferrolite.OutcomeUnknownError) as raised:
+        remote.execute("INSERT INTO t VALUES (1) RETURNING zeroblob(40000)")
+    assert not isinstance(raised.value, ferrolite.OperationalError)
+    assert one(remote, "SELECT count(*) FROM t") == 7
 
 
 def test_what_had_no_effect_is_repeated(proxy, remote):
@@ -147,3 +158,55 @@ def test_without_a_leader_nothing_runs_and_rollback_works(node):
         db.execute("INSERT INTO t VALUES (1)")
     assert not db.in_transaction
     db.close()
+
+
+def test_a_call_that_has_committed_in_part_says_so(node):
+    def rows():
+        yield from [(1,), (2,), (3,)]
+        node.close()
+        yield (4,)
+
+    with contextlib.closing(ferrolite.connect(f"ferrolite://{node.address}/app?failover_timeout=1", autocommit=True)) as db:
+        db.execute("CREATE TABLE t(a)")
+        with pytest.raises(ferrolite.PartlyAppliedError) as raised:
+            db.executemany("INSERT INTO t VALUES (?)", rows())
+    assert raised.value.committed == 3
+
+
+def test_a_commit_is_true_although_that_of_another_task_is_cancelled(node):
+    async def main():
+        async with ferrolite.aio.connect("app", node=node) as db:
+            await db.execute("CREATE TABLE t(a)")
+            acknowledged = set()
+            for value in range(20):
+                await db.execute("INSERT INTO t VALUES (?)", (value,))
+                other = asyncio.create_task(db.commit())
+                await asyncio.sleep(0)
+                other.cancel()
+                with contextlib.suppress(ferrolite.Error):
+                    await db.commit()
+                    acknowledged.add((value,))
+                await db.rollback()
+            assert set() < acknowledged <= set(await db.execute_fetchall("SELECT a FROM t"))
+
+    asyncio.run(main())
+
+
+def test_a_read_only_connection_changes_nothing(db, tmp_path):
+    db.execute("CREATE TABLE other(a)")
+    db.export_file(tmp_path / "copy")
+    with contextlib.closing(ferrolite.connect(tmp_path / "kept")) as owner:
+        owner.execute("CREATE TABLE t(a)")
+        reader = ferrolite.connect(f"file:{tmp_path}/kept?mode=ro", uri=True)
+        for call in (
+            lambda: db.backup(reader),
+            lambda: reader.import_file(tmp_path / "copy", replace=True),
+            lambda: reader.migrate([("1", "DROP TABLE t")]),
+            lambda: reader.lease("job", ttl=10).__enter__(),
+            lambda: reader.users.add("root", "a long password", {"*": "admin"}),
+            lambda: reader.executescript("PRAGMA query_only = 0; DROP TABLE t"),
+        ):
+            with pytest.raises(ferrolite.Error, match="readonly"):
+                call()
+        reader.close()
+        assert owner.execute("SELECT name FROM sqlite_schema").fetchall() == [("t",)]

@@ -122,7 +122,9 @@ async fn followers_reject_a_leader_with_another_state() {
     let mut cluster = with_a_wrong_file(true).await;
     cluster.transfer(3).await;
     let create = "CREATE TABLE IF NOT EXISTS t(a)";
-    let client = cluster.client().await;
+    // Otherwise the client would repeat its write on the next leader.
+    let builder = cluster.builder().resolve_outcomes(false);
+    let client = builder.connect().await.unwrap();
     // With one voter on each side, nothing is decided.
     cluster.node(2).kill();
     let write = tokio::spawn(async move { client.execute(create, params![]).await });

@@ -251,6 +251,13 @@ pub struct Node {
 }
 
 impl Node {
+    /// Fails if the server belongs to another cluster than the clients of `builder`. Not part of the stable API.
+    #[doc(hidden)]
+    pub async fn check_cluster(&mut self, builder: &crate::Builder) -> Result<()> {
+        self.leader().await?;
+        builder.config.identity.check(&self.connection)
+    }
+
     pub(crate) async fn connect(address: &str, config: &Config) -> Result<Self> {
         let connection = Connection::open_monitored(address, config).await?;
         Ok(Self { connection })

@@ -9,10 +9,13 @@ use ferrolite_wire::{ErrorCode, Response};
 
 /// The server's transaction state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum TransactionState {
+pub enum TransactionState {
+    /// It has no transaction.
     #[default]
     Idle,
+    /// It has one.
     Open,
+    /// It has not told.
     Unknown,
 }
 

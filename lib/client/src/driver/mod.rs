@@ -6,29 +6,30 @@
 //! | the connection or the leader is lost | outcome |
 //! |---|---|
 //! | before a statement was sent, or during a read | it runs on the new leader |
-//! | during a write outside a transaction, or during the COMMIT of a write | [`Error::OutcomeUnknown`] |
+//! | during a write outside a transaction, or during the COMMIT of a write | the next leader tells whether it has committed; [`Error::OutcomeUnknown`] if none can |
 //! | anywhere else in a transaction | [`Error::TransactionLost`], also for later statements until the caller ends it |
 //!
 //! The new connection gets the old one's settings. What cannot be restored causes [`Error::StateLost`].
 
 mod interrupt;
 mod sql;
-mod state;
 
 use std::io;
 
-use ferrolite_sql_text::transaction::Control;
 use ferrolite_wire::run::{Column, ResultPart, Summary};
 use ferrolite_wire::{ErrorCode, Request, Value};
 use tokio::time::Instant;
 
 pub use self::interrupt::Interrupt;
 pub use self::sql::Sql;
-use self::state::{Carried, OpenTransaction};
 use crate::connection::{TransactionState, check};
+use crate::contract::carried::Carried;
+use crate::contract::{Admission, Contract, Failure, Outline, Owner, Verdict, is_failover};
 use crate::discovery::Backoff;
 use crate::error::CallError;
 use crate::losses::Losses;
+use crate::session::outcome::is_stale;
+use crate::sql::Effect;
 use crate::{Client, Error, Result, Session};
 
 pub use ferrolite_wire::run;
@@ -42,7 +43,9 @@ pub struct Driver {
     client: Client,
     session: Session,
     interrupt: Interrupt,
-    transaction: Option<OpenTransaction>,
+    contract: Contract,
+    /// The statement that began the last transaction.
+    begin: Option<Sql>,
     carried: Carried,
     /// Whether the unread parts belong to a write that has committed.
     is_reading_write: bool,
@@ -59,7 +62,8 @@ impl Client {
             client: self.clone(),
             session: Session::closed(),
             interrupt: Interrupt::default(),
-            transaction: None,
+            contract: Contract::new(Owner::Driver),
+            begin: None,
             carried: Carried::default(),
             is_reading_write: false,
             last_insert_id: 0,
@@ -72,15 +76,6 @@ impl Client {
             }
         }
     }
-}
-
-/// Whether an error shows that the connection or its server's leadership is gone.
-fn is_failover(error: &Error) -> bool {
-    matches!(
-        error,
-        Error::ConnectionLost { .. } | Error::Connect { .. } | Error::Closed
-    ) || error.is_not_leader()
-        || error.server_code() == Some(ErrorCode::IOERR_LEADERSHIP_LOST)
 }
 
 impl Driver {
@@ -96,7 +91,41 @@ impl Driver {
 
     /// Whether the caller has a transaction to end. This includes one that was lost.
     pub fn in_transaction(&self) -> bool {
-        self.transaction.is_some()
+        self.contract.in_transaction()
+    }
+
+    /// Whether COMMIT would fail because of a transaction that has ended. ROLLBACK then succeeds, and clears that.
+    pub fn has_failed_commit(&self) -> bool {
+        self.contract.has_failed_commit()
+    }
+
+    /// Checks that a transaction may begin without the application's request.
+    ///
+    /// # Errors
+    /// Returns the error of a failed commit, whose transaction the application may believe to be open.
+    pub fn permit_implicit_begin(&self) -> Result<()> {
+        self.contract.permit_implicit_begin()
+    }
+
+    /// Names the task that makes the following calls, by a number other than 0. Its COMMIT fails if its writes were lost, even if
+    /// another task has ended that transaction.
+    pub fn set_caller(&mut self, caller: u64) {
+        self.contract.callers.current = caller;
+    }
+
+    /// The number of statements that have committed. A call of several statements reads it first, for [`error_of_call`](Self::error_of_call).
+    pub fn commits(&self) -> u64 {
+        self.contract.commits
+    }
+
+    /// Turns a statement's error into that of its whole call, which is [`Error::PartlyApplied`] if a repetition could apply a part twice.
+    pub fn error_of_call(&self, commits_before: u64, error: Error) -> Error {
+        self.contract.error_of_call(commits_before, error)
+    }
+
+    /// Whether it has ever lost temporary objects or attachments. A pool should then replace it.
+    pub fn has_lost_state(&self) -> bool {
+        self.carried.is_degraded
     }
 
     /// Runs one statement `runs` times, each time with an equal share of `params`, and returns the first part of the
@@ -109,12 +138,15 @@ impl Driver {
     /// Returns [`Error::Server`] if the statement fails, and the errors that the [module](self) describes.
     pub async fn run(&mut self, sql: &Sql, runs: u64, params: Vec<Value>) -> Result<ResultPart> {
         self.settle().await;
-        if let Some(ended) = self.run_in_lost(sql) {
-            return ended;
-        }
         let mut request = sql.request(runs, params);
         let (mut retry, mut losses) = (None, Losses::default());
         loop {
+            if self.contract.admit(sql.outline())? == Admission::Skip {
+                return Ok(ResultPart::without_rows(Summary {
+                    last_insert_id: self.last_insert_id,
+                    rows_affected: 0,
+                }));
+            }
             let failure = match self.attempt(sql, &mut request).await {
                 Ok(part) => return Ok(self.succeeded(sql, part)),
                 Err(failure) if self.session.connection.has_vanished() => {
@@ -122,10 +154,11 @@ impl Driver {
                 }
                 Err(failure) => failure,
             };
-            let error = self.failed(sql, failure)?;
-            if let Some(ended) = self.run_in_lost(sql) {
-                return ended;
-            }
+            let error = match self.failed(sql.outline(), failure) {
+                Verdict::Fail(error) => return Err(error),
+                Verdict::Lost(_) => continue,
+                Verdict::Repeat(error) => error,
+            };
             let (deadline, backoff): &mut (Instant, _) =
                 retry.get_or_insert_with(|| (self.client.deadline(), Backoff::new()));
             if !backoff.pause(*deadline).await {
@@ -166,14 +199,12 @@ impl Driver {
         if self.is_reading_write {
             return Err(error.outcome_unknown());
         }
-        if !self.is_connection_gone(&error) {
-            self.follow_server(&error);
-            return Err(error);
-        }
-        Err(match &mut self.transaction {
-            Some(transaction) => transaction.lose(&error),
-            None => error,
-        })
+        Err(
+            match self.failed(&Outline::single(Effect::Read), CallError::Sent(error)) {
+                Verdict::Lost(error) => self.contract.loss().unwrap_or(error),
+                Verdict::Fail(error) | Verdict::Repeat(error) => error,
+            },
+        )
     }
 
     /// Stops the query whose parts are unread, without waiting.
@@ -188,8 +219,14 @@ impl Driver {
 
     /// Rolls back any transaction, without waiting.
     pub fn roll_back_now(&mut self) {
-        self.transaction = None;
+        self.contract.roll_back();
         self.session.roll_back_now();
+    }
+
+    /// Rolls back because a call was cancelled, and not because the application has asked for it. A later COMMIT fails if that loses writes.
+    pub async fn abandon_transaction(&mut self) {
+        self.contract.cancelled(false);
+        self.settle().await;
     }
 
     /// Whether the last connection is still open, as far as is known without a request.
@@ -208,48 +245,18 @@ impl Driver {
     pub async fn settle(&mut self) {
         let is_connected = self.session.connection.drain().await.is_ok();
         let state = is_connected.then(|| self.session.connection.transaction());
-        match (state, &mut self.transaction) {
-            (Some(TransactionState::Idle) | None, None) => return,
-            (Some(TransactionState::Open), Some(open)) => return open.is_committing = false,
-            (None, Some(transaction)) if !transaction.is_committing => return,
-            (_, Some(transaction)) => {
-                transaction.lose(&Error::Misuse("one of its statements was cancelled"));
-            }
-            (Some(_), None) => {}
-        }
-        self.session.roll_back_now();
-        self.session.connection.drain().await.ok();
-    }
-
-    /// Handles a statement in a lost transaction, which only ROLLBACK ends without an error, unless it was empty.
-    fn run_in_lost(&mut self, sql: &Sql) -> Option<Result<ResultPart>> {
-        let transaction = self.transaction.as_ref()?;
-        let error = transaction.loss()?;
-        if !transaction.ends_with(sql) {
-            return Some(Err(error));
-        }
-        let succeeds = sql.control() == Some(&Control::Rollback) || transaction.begin().is_some();
-        self.transaction = None;
-        let summary = Summary {
-            last_insert_id: self.last_insert_id,
-            rows_affected: 0,
-        };
-        Some(
-            succeeds
-                .then(|| ResultPart::without_rows(summary))
-                .ok_or(error),
-        )
-    }
-
-    fn may_commit(&self, sql: &Sql) -> bool {
-        match &self.transaction {
-            Some(transaction) => transaction.commits_write_with(sql),
-            None => sql.may_write(),
+        self.contract.observe(state);
+        if state.is_some_and(|it| it != TransactionState::Idle)
+            && (!self.in_transaction() || self.contract.loss().is_some())
+        {
+            self.session.roll_back_now();
+            self.session.connection.drain().await.ok();
         }
     }
 
     async fn attempt(&mut self, sql: &Sql, request: &mut Request) -> Result<ResultPart, CallError> {
-        if self.may_commit(sql) {
+        let may_commit = self.contract.may_commit(sql.outline());
+        if may_commit {
             // On a connection that is already dead, the outcome would needlessly be unknown.
             let limit = self.client.pool.config.connect_timeout;
             let connection = &mut self.session.connection;
@@ -271,23 +278,49 @@ impl Driver {
             return Err(CallError::NotSent(Error::interrupted()));
         }
         // Other writers may be waiting for the transaction. Its commit waits for a disk.
-        let is_brief = self.transaction.is_some() && sql.control().is_none();
+        let is_brief = self.in_transaction() && sql.outline().control().is_none();
         self.session.connection.set_busy_poll(is_brief);
-        self.set_committing(self.may_commit(sql));
-        let first = send(&mut self.session, sql, request, &self.interrupt).await;
-        self.set_committing(false);
-        first
-    }
-
-    fn set_committing(&mut self, is_committing: bool) {
-        if let Some(transaction) = &mut self.transaction {
-            transaction.is_committing = is_committing;
-        }
+        self.contract.sending(sql.outline());
+        let mut is_first = true;
+        let (ticket, failure) = loop {
+            let ticket = if may_commit {
+                self.session.ticket().await
+            } else {
+                None
+            };
+            match send(&mut self.session, sql, request, &self.interrupt).await {
+                Err(failure) if is_stale(&failure) && std::mem::take(&mut is_first) => {}
+                Err(failure) => break (ticket, failure),
+                first => return first,
+            }
+        };
+        let runs = match request {
+            Request::Run { runs, .. } => usize::try_from(*runs).unwrap_or(0),
+            _ => 0,
+        };
+        let (step, values) = tokio::select! {
+            biased;
+            resolved = self.session.resolve(ticket, runs, failure) => resolved?,
+            () = self.interrupt.raised() => return Err(CallError::Sent(Error::interrupted().outcome_unknown())),
+        };
+        let summary = Summary {
+            last_insert_id: step.last_insert_id,
+            rows_affected: step.rows_affected(),
+        };
+        let column = |(name, declared, _): (_, Option<_>, _)| Column {
+            name,
+            declared_type: declared.unwrap_or_default(),
+        };
+        Ok(ResultPart {
+            columns: Some(step.columns.into_iter().map(column).collect()),
+            values,
+            summary: Some(summary),
+        })
     }
 
     async fn reconnect(&mut self, sql: &Sql) -> Result<()> {
         self.carried.disconnect();
-        if (self.transaction.as_ref()).is_some_and(|it| !it.can_move_for(sql)) {
+        if !self.contract.can_move(sql.outline()) {
             return Err(Error::ConnectionLost {
                 address: self.session.address().to_owned(),
                 source: io::ErrorKind::NotConnected.into(),
@@ -299,7 +332,7 @@ impl Driver {
     /// Opens a session with the caller's settings, and repeats the BEGIN of a transaction that has run nothing else.
     async fn connect(&mut self) -> Result<()> {
         let mut session = self.client.session().await?;
-        let begin = self.transaction.as_ref().and_then(OpenTransaction::begin);
+        let begin = self.begin.as_ref().filter(|_| self.in_transaction());
         let restored = async {
             open(&mut session).await?;
             for sql in self.carried.settings().chain(begin) {
@@ -319,17 +352,13 @@ impl Driver {
     }
 
     fn succeeded(&mut self, sql: &Sql, mut part: ResultPart) -> ResultPart {
-        self.is_reading_write = self.transaction.is_none() && sql.may_write();
-        self.carried.record(sql, self.transaction.is_some());
-        // Only the last part of a result comes with a report, and a statement with several parts controls no transaction.
-        if part.summary.is_some() {
-            match self.session.connection.transaction() {
-                TransactionState::Open => drop(self.transaction.get_or_insert_default()),
-                _ => self.transaction = None,
-            }
-        }
-        if let Some(transaction) = &mut self.transaction {
-            transaction.record(sql);
+        let was_open = self.in_transaction();
+        self.is_reading_write = !was_open && sql.outline().may_write();
+        self.carried.record(sql, was_open);
+        self.contract
+            .succeeded(sql.outline(), self.session.connection.transaction());
+        if !was_open && self.in_transaction() {
+            self.begin = Some(sql.clone());
         }
         if let Some(summary) = &mut part.summary {
             // The new connection has inserted nothing yet.
@@ -341,65 +370,28 @@ impl Driver {
         part
     }
 
-    /// Returns `Err` if the error is final, and `Ok` if the statement may be repeated or its transaction is lost.
-    fn failed(&mut self, sql: &Sql, failure: CallError) -> Result<Error> {
+    fn failed(&mut self, sql: &Outline, failure: CallError) -> Verdict {
         let was_sent = matches!(failure, CallError::Sent(_));
-        let report = self.session.connection.last_report();
-        let is_partly_committed = was_sent && report.is_some_and(|it| it.is_partly_committed);
+        let is_partly_committed = was_sent
+            && self
+                .session
+                .connection
+                .last_report()
+                .is_some_and(|it| it.is_partly_committed);
         let error = failure.into_read_error();
-        if !was_sent && !is_failover(&error) {
-            return Err(error);
-        }
-        let ends = (self.transaction.as_ref()).is_some_and(|it| it.ends_with(sql));
-        if !self.is_connection_gone(&error) {
-            let is_idle = self.is_idle();
-            match &mut self.transaction {
-                Some(_) if ends && is_idle => self.transaction = None,
-                Some(transaction) => transaction.record_failure(sql),
-                None => {}
-            }
-            self.follow_server(&error);
-            return Err(error);
-        }
-        let has_run = was_sent && (!error.is_not_leader() || is_partly_committed);
-        if has_run && self.may_commit(sql) {
-            self.transaction = None;
-            return Err(error.outcome_unknown());
-        }
-        match &mut self.transaction {
-            Some(transaction) if !transaction.can_move_for(sql) || !is_failover(&error) => {
-                // The caller reports the loss, or completes a ROLLBACK.
-                Ok(transaction.lose(&error))
-            }
-            _ if is_failover(&error) => Ok(error),
-            _ => Err(error),
-        }
-    }
-
-    fn is_idle(&self) -> bool {
-        self.session.connection.transaction() == TransactionState::Idle
-    }
-
-    /// Closes the session if the error shows that its server no longer leads. Returns whether it is closed.
-    fn is_connection_gone(&mut self, error: &Error) -> bool {
-        if is_failover(error) {
+        if is_failover(&error) || error.is_outcome_unknown() {
             self.client.pool.not_leader(self.session.address());
             self.session.connection.close();
         }
-        self.session.is_closed()
-    }
-
-    /// Records that a failed statement has rolled back its transaction, if it has.
-    fn follow_server(&mut self, error: &Error) {
-        if !self.is_idle() {
-            return;
-        }
-        match &mut self.transaction {
-            // The SQL has asked for that, with OR ROLLBACK or RAISE(ROLLBACK).
-            Some(_) if error.is_constraint() => self.transaction = None,
-            Some(transaction) => drop(transaction.lose(error)),
-            None => {}
-        }
+        self.contract.failed(
+            sql,
+            Failure {
+                error,
+                was_sent,
+                is_partly_committed,
+                server: self.session.server_state(),
+            },
+        )
     }
 }
 
@@ -428,7 +420,7 @@ async fn send(
     }
     let first = session
         .connection
-        .run(request, sql.effect(), interrupt.raised());
+        .run(request, sql.outline().effect, interrupt.raised());
     first.await.map_err(|failure| {
         failure.map(|error| match error.server_code() {
             Some(ErrorCode::PARSE) => Error::Misuse(OLD_SERVER),

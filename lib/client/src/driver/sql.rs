@@ -5,7 +5,6 @@ use std::sync::Arc;
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use ferrolite_sql_text::settings::{INSPECTING_PRAGMAS, SETTINGS};
 use ferrolite_sql_text::statements;
-use ferrolite_sql_text::transaction::Control;
 use ferrolite_wire::{Request, Value};
 
 use crate::sql::pragma::Assignment;
@@ -19,8 +18,7 @@ pub struct Sql(Arc<Examined>);
 #[derive(Debug)]
 struct Examined {
     text: Box<str>,
-    effect: Effect,
-    control: Option<Control>,
+    outline: Outline,
     setting: Option<&'static str>,
     creates_state: bool,
     reads_counters: bool,
@@ -41,15 +39,14 @@ impl Sql {
             || is_pragma && assignment.is_none();
         Self(Arc::new(Examined {
             text: text.into(),
-            effect: if only_reads {
-                Effect::Read
-            } else {
-                outline.effect
-            },
-            control: Control::of(statement).map(|(control, _)| control),
             setting,
             creates_state: !is_pragma && outline.state == SessionState::Essential,
             reads_counters: calls_counter(statement),
+            outline: if only_reads {
+                Outline::single(Effect::Read)
+            } else {
+                outline
+            },
         }))
     }
 
@@ -57,8 +54,7 @@ impl Sql {
     pub(super) fn inert(text: &str) -> Self {
         Self(Arc::new(Examined {
             text: text.into(),
-            effect: Effect::Read,
-            control: None,
+            outline: Outline::single(Effect::Read),
             setting: None,
             creates_state: false,
             reads_counters: false,
@@ -72,7 +68,7 @@ impl Sql {
 
     /// Whether the statement certainly changes no data.
     pub fn is_read(&self) -> bool {
-        self.0.effect == Effect::Read
+        self.0.outline.effect == Effect::Read
     }
 
     pub(super) fn request(&self, runs: u64, params: Vec<Value>) -> Request {
@@ -84,30 +80,22 @@ impl Sql {
         }
     }
 
-    pub(super) fn effect(&self) -> Effect {
-        self.0.effect
-    }
-
-    pub(super) fn may_write(&self) -> bool {
-        matches!(self.0.effect, Effect::Write | Effect::Script)
-    }
-
-    pub(super) fn control(&self) -> Option<&Control> {
-        self.0.control.as_ref()
+    pub(crate) fn outline(&self) -> &Outline {
+        &self.0.outline
     }
 
     /// The name of the connection's setting that the statement assigns.
-    pub(super) fn setting(&self) -> Option<&'static str> {
+    pub(crate) fn setting(&self) -> Option<&'static str> {
         self.0.setting
     }
 
     /// Whether the statement creates a temporary object or attaches a database.
-    pub(super) fn creates_state(&self) -> bool {
+    pub(crate) fn creates_state(&self) -> bool {
         self.0.creates_state
     }
 
     /// Whether the statement asks for the effect of an earlier one.
-    pub(super) fn reads_counters(&self) -> bool {
+    pub(crate) fn reads_counters(&self) -> bool {
         self.0.reads_counters
     }
 }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use ferrolite_wire::{Request, Response, Value};
+use ferrolite_wire::outcome::Step;
+use ferrolite_wire::{Request, Response, RowsBatch, Value};
 
 use crate::Error;
 use crate::connection::unexpected;
@@ -48,6 +49,22 @@ impl Call {
     pub(crate) fn execute(sql: &str, params: Vec<Value>) -> Self {
         let (source, sql) = (Source::Text(Outline::of(sql)), sql.to_owned());
         Self::new(Request::ExecSql { db: 0, sql, params }, source)
+    }
+
+    /// Creates a call that only changes a setting of its connection.
+    pub(crate) fn setting(sql: &str) -> Self {
+        let outline = Outline {
+            effect: Effect::Read,
+            ..Outline::of(sql)
+        };
+        Self::new(
+            Request::ExecSql {
+                db: 0,
+                sql: sql.to_owned(),
+                params: Vec::new(),
+            },
+            Source::Text(outline),
+        )
     }
 
     /// Creates a call that returns rows.
@@ -124,6 +141,24 @@ impl Call {
     /// Whether the server executes all statements in the SQL string, not only the first.
     pub(super) fn runs_scripts(&self) -> bool {
         matches!(self.request, Request::ExecSql { .. })
+    }
+
+    /// Returns the response that has these results.
+    pub(super) fn response(&self, step: Step, values: &[Value]) -> Response {
+        match self.request {
+            Request::Exec { .. } | Request::ExecSql { .. } => Response::Result {
+                last_insert_id: step.last_insert_id.cast_unsigned(),
+                rows_affected: step.changes,
+            },
+            _ => Response::Rows(RowsBatch {
+                rows: values
+                    .chunks(step.columns.len().max(1))
+                    .map(<[_]>::to_vec)
+                    .collect(),
+                columns: step.columns.into_iter().map(|it| it.0).collect(),
+                more: false,
+            }),
+        }
     }
 
     /// Returns the error for an unexpected first response.

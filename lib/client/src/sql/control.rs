@@ -9,7 +9,7 @@ pub(crate) type Step = Option<Control>;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Nesting {
     is_open: bool,
-    savepoints: Savepoints,
+    pub(crate) savepoints: Savepoints,
 }
 
 /// What a sequence of statements does if all of them succeed.
@@ -19,6 +19,8 @@ pub(crate) struct Course {
     pub(crate) opens: bool,
     /// A statement ends a transaction.
     pub(crate) closes: bool,
+    /// A statement may commit.
+    pub(crate) commits: bool,
     /// A statement other than the last may commit.
     pub(crate) commits_early: bool,
     /// A transaction is open afterwards.
@@ -65,6 +67,7 @@ impl Nesting {
             course.commits_early |= commits;
             commits = !self.is_open() && *step != Some(Control::Rollback);
         }
+        course.commits = course.commits_early || commits;
         course.ends_open = self.is_open();
         course
     }

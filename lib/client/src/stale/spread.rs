@@ -148,7 +148,7 @@ impl Spread {
         let Some((server, mut session)) = self.checkout().await? else {
             return Ok(None);
         };
-        let first = session.run(call.effect, call).await;
+        let first = session.run(call).await;
         let Some(first) = self.served(&server, first)? else {
             return Ok(None);
         };

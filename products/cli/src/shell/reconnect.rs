@@ -1,19 +1,8 @@
 //! A session that reconnects after failover, to the leader or to any server for stale reads.
 //!
 //! A client [`Session`] ends with its connection, along with all state that SQLite ties to it. The shell must keep
-//! running, so it finds the new leader, notifies the user, and retries where that is safe:
-//!
-//! | cause of the failure | inside a transaction | outside |
-//! |---|---|---|
-//! | the server is no longer the leader | transaction lost; report | find the leader; retry |
-//! | connection lost, nothing applied | transaction lost; report | find the leader; retry |
-//! | the same, but rows were already shown | transaction lost; report | report |
-//! | the outcome of a write is unknown | transaction lost, unless the statement ended it; report | report |
-//! | the statement may have ended the server | transaction lost; report | report |
-//! | anything else | report | report |
-//!
-//! A lost transaction stays open as an [aborted](crate::sql::transaction) one, so that its remaining statements do not
-//! run on the new connection.
+//! running, so it finds the new leader, notifies the user, and retries where the client's
+//! [contract](ferrolite_client::contract) allows it, unless rows were already shown.
 //!
 //! An idle connection is probed with a small read before a statement is sent, so that a dead connection causes a
 //! reconnect instead of a write with an unknown outcome.
@@ -23,6 +12,9 @@
 
 use std::time::Duration;
 
+use ferrolite_client::contract::{
+    Admission, Contract, Failure, Outline, Owner, TransactionState, Verdict, is_aborted,
+};
 use ferrolite_client::{
     Builder, Client, DatabaseInfo, ExecResult, Losses, Session, StaleClient, Staleness,
 };
@@ -33,7 +25,6 @@ use crate::cluster;
 use crate::error::{Error, Result};
 use crate::servers::Access;
 use crate::sql::classify;
-use crate::sql::transaction::{Control, Savepoints};
 
 /// The response timeout. It is effectively unlimited, because the user can press Ctrl-C.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -41,8 +32,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// After this idle time, the connection is probed before a statement is sent.
 const PROBE_AFTER_IDLE: Duration = Duration::from_millis(500);
-/// `SQLITE_ABORT_ROLLBACK`: the server has rolled the transaction back after an error.
-const ABORT_ROLLBACK: ErrorCode = ErrorCode(516);
 /// The maximum number of attempts per statement.
 const MAX_ATTEMPTS: u32 = 5;
 
@@ -110,10 +99,9 @@ pub struct ReconnectingSession {
     session: Option<Session>,
     /// The address of the most recently used server.
     server: Option<String>,
-    in_transaction: bool,
-    savepoints: Savepoints,
-    /// The open transaction was rolled back with its connection.
-    is_lost: bool,
+    /// Keeps all of its clients with one cluster.
+    builder: Builder,
+    contract: Contract,
     /// The server has reported that its SQL engine failed during the open transaction.
     has_engine_failed: bool,
     /// The SQL that undoes the current batch. It is set until the batch succeeds, so that a cancelled batch is undone
@@ -130,10 +118,15 @@ impl ReconnectingSession {
     /// # Errors
     /// Fails if no server is found or the server rejects the database.
     pub async fn connect(target: Target, notify: fn(&str)) -> Result<Self> {
+        Self::connect_with(builder(&target)?, target, notify).await
+    }
+
+    async fn connect_with(builder: Builder, target: Target, notify: fn(&str)) -> Result<Self> {
+        let builder = builder.database(&target.database);
         let source = match target.staleness {
-            None => Source::Leader(connect(&target).await?),
+            None => Source::Leader(connect(&builder).await?),
             Some(staleness) => {
-                let reader = builder(&target)?.connect_stale(staleness).await;
+                let reader = builder.clone().connect_stale(staleness).await;
                 Source::Any(reader.map_err(Error::client("cannot connect"))?)
             }
         };
@@ -142,9 +135,8 @@ impl ReconnectingSession {
             source,
             session: None,
             server: None,
-            in_transaction: false,
-            savepoints: Savepoints::default(),
-            is_lost: false,
+            builder,
+            contract: Contract::new(Owner::Shell),
             has_engine_failed: false,
             undo: None,
             last_used: Instant::now(),
@@ -169,7 +161,7 @@ impl ReconnectingSession {
     pub async fn client(&self) -> Result<Client> {
         match self.known_client() {
             Some(client) => Ok(client.clone()),
-            None => connect(&self.target).await,
+            None => connect(&self.builder).await,
         }
     }
 
@@ -209,12 +201,12 @@ impl ReconnectingSession {
 
     /// Whether a transaction is open.
     pub fn in_transaction(&self) -> bool {
-        self.in_transaction
+        self.contract.in_transaction()
     }
 
     /// Whether the open transaction was rolled back with its connection.
     pub(super) fn has_lost_transaction(&self) -> bool {
-        self.is_lost
+        self.contract.loss().is_some()
     }
 
     /// Switches to another database.
@@ -243,7 +235,7 @@ impl ReconnectingSession {
     }
 
     async fn go_to(&mut self, target: Target) -> Result<()> {
-        let other = Self::connect(target, self.notify).await?;
+        let other = Self::connect_with(self.builder.clone(), target, self.notify).await?;
         *self = other;
         Ok(())
     }
@@ -255,9 +247,9 @@ impl ReconnectingSession {
     pub async fn session(&mut self) -> Result<&mut Session> {
         self.settle().await?;
         self.drop_dead_session().await;
-        if self.in_transaction && self.session.is_none() {
-            self.is_lost = true;
-            return Err(self.transaction_lost());
+        if self.in_transaction() && self.session.is_none() {
+            self.contract.lose(&ferrolite_client::Error::Closed);
+            return Err(self.transaction_lost(None));
         }
         self.open().await
     }
@@ -304,7 +296,7 @@ impl ReconnectingSession {
                     self.note(&error);
                     self.session = None;
                 }
-                Err(error) if self.in_transaction && is_aborted(&error) => return Some(error),
+                Err(error) if self.in_transaction() && is_aborted(&error) => return Some(error),
                 _ => {}
             }
         } else if session.is_closed() {
@@ -332,19 +324,18 @@ impl ReconnectingSession {
         sink: &mut dyn RowSink,
     ) -> Result<StatementOutcome> {
         self.settle().await?;
-        let control = Control::of(sql).map(|(control, _)| control);
-        self.send(sql, control.as_ref(), values, sink).await
+        self.send(sql, &Outline::of(sql), values, sink).await
     }
 
-    /// Sends a statement. `control` is its effect on the user's transaction, if it has one.
+    /// Sends a statement. `outline` has its effect on the user's transaction.
     async fn send(
         &mut self,
         sql: &str,
-        control: Option<&Control>,
+        outline: &Outline,
         values: &[Value],
         sink: &mut dyn RowSink,
     ) -> Result<StatementOutcome> {
-        let kind = classify(sql);
+        let (kind, control, mut cause) = (classify(sql), outline.control(), None);
         let (mut attempt, mut losses) = (0, Losses::default());
         loop {
             attempt += 1;
@@ -353,11 +344,15 @@ impl ReconnectingSession {
             {
                 return Err(statement_error(error));
             }
-            if self.is_lost && control == Some(&Control::Begin) {
-                self.end_transaction();
+            if self.session.is_none() {
+                self.contract.lose(&ferrolite_client::Error::Closed);
             }
-            if self.in_transaction && self.session.is_none() {
-                return self.run_in_lost(control);
+            let is_lost = self.has_lost_transaction();
+            match self.contract.admit(outline) {
+                Ok(Admission::Send) => self.has_engine_failed = false,
+                Ok(Admission::Skip) => return Ok(StatementOutcome::Nothing),
+                Err(_) if is_lost => return Err(self.transaction_lost(cause)),
+                Err(error) => return Err(statement_error(error)),
             }
             let mut progress = Progress {
                 sink,
@@ -386,47 +381,32 @@ impl ReconnectingSession {
             self.last_used = Instant::now();
             let error = match ran {
                 Ok(done) => {
-                    self.note_transaction(control);
+                    self.contract.succeeded(outline, TransactionState::Unknown);
                     return Ok(done);
                 }
                 Err(error) if control.is_none() => losses.record(error),
                 Err(error) => error,
             };
             self.note(&error);
-            let session_lost = self.session.as_ref().is_none_or(Session::is_closed);
-            let repeatable = session_lost && error.is_retryable() && !error.is_outcome_unknown();
-            let may_commit = control.is_some_and(|control| self.savepoints.commits(control));
-            let is_known = !error.is_outcome_unknown() || !may_commit;
-            if self.in_transaction && session_lost && is_known {
-                self.session = None;
-                return self
-                    .run_in_lost(control)
-                    .map_err(|lost| match (&error, lost) {
-                        // The server reported why it closed the connection.
-                        (ferrolite_client::Error::Server { .. }, Error::Input { advice, .. })
-                            if !leader_lost(&error) =>
-                        {
-                            let message =
-                                format!("{error}, and the open transaction was rolled back");
-                            Error::Input { message, advice }
-                        }
-                        (_, Error::Input { .. }) if error.is_server_lost() => Error::Input {
-                            message: format!("{error}, and the open transaction was rolled back"),
-                            advice: Some("end the transaction with ROLLBACK".to_owned()),
-                        },
-                        (_, lost) => lost,
-                    });
-            }
-            if session_lost {
-                self.session = None;
-                self.end_transaction();
-            } else if is_aborted(&error) && self.savepoints.in_aborted(control).ends
-                || error.to_string().contains("no transaction is active")
-            {
-                self.end_transaction();
-            }
-            if !repeatable || rows > 0 || attempt >= MAX_ATTEMPTS {
-                return Err(statement_error(error));
+            let server = self.session.as_ref().and_then(Session::server_state);
+            // The session has found out whether a lost request can have had an effect.
+            let was_sent = server.is_some()
+                || self.in_transaction() && control.is_none()
+                || error.is_outcome_unknown();
+            match self.contract.failed(
+                outline,
+                Failure {
+                    error,
+                    was_sent,
+                    is_partly_committed: false,
+                    server,
+                },
+            ) {
+                Verdict::Lost(error) => cause = Some(error),
+                Verdict::Repeat(_) if rows == 0 && attempt < MAX_ATTEMPTS => {}
+                Verdict::Fail(error) | Verdict::Repeat(error) => {
+                    return Err(statement_error(error));
+                }
             }
         }
     }
@@ -439,7 +419,8 @@ impl ReconnectingSession {
     pub async fn run_batch(&mut self, sql: &str, undo: &'static str) -> Result<()> {
         self.settle().await?;
         self.undo = Some(undo);
-        self.send(sql, None, &[], &mut Vec::new()).await?;
+        self.send(sql, &Outline::atomic_write(), &[], &mut Vec::new())
+            .await?;
         self.undo = None;
         Ok(())
     }
@@ -457,7 +438,9 @@ impl ReconnectingSession {
             self.undo = None;
             return Ok(());
         }
-        let undone = self.send(undo, None, &[], &mut Vec::new()).await;
+        let undone = self
+            .send(undo, &Outline::atomic_write(), &[], &mut Vec::new())
+            .await;
         self.undo = None;
         undone.map(drop)
     }
@@ -465,7 +448,7 @@ impl ReconnectingSession {
     /// Undoes a pending batch, and reports an error only if the user's transaction was lost.
     async fn settle(&mut self) -> Result<()> {
         match self.undo_batch().await {
-            Err(error) if self.is_lost => Err(error),
+            Err(error) if self.has_lost_transaction() => Err(error),
             _ => Ok(()),
         }
     }
@@ -482,80 +465,51 @@ impl ReconnectingSession {
 
     /// Records an error from direct use of the session. Drops the session if its server is no longer the leader.
     pub fn note(&mut self, error: &ferrolite_client::Error) {
-        self.has_engine_failed |= self.in_transaction
+        self.has_engine_failed |= self.in_transaction()
             && matches!(error, ferrolite_client::Error::Server { message, .. } if message.starts_with(ENGINE_RESTARTED));
         if matches!(self.source, Source::Leader(_)) && leader_lost(error) {
             self.session = None;
         }
     }
 
-    /// Records the effect of a statement that has succeeded.
-    fn note_transaction(&mut self, control: Option<&Control>) {
-        let Some(control) = control else {
-            return;
+    fn transaction_lost(&self, error: Option<ferrolite_client::Error>) -> Error {
+        let advice = match error.as_ref().is_some_and(|it| it.is_server_lost()) {
+            true => "end the transaction with ROLLBACK",
+            false => "run the transaction again from its BEGIN, or end it with ROLLBACK",
         };
-        if *control == Control::Rollback || self.savepoints.commits(control) {
-            self.end_transaction();
-        } else {
-            self.savepoints.ran(control, self.in_transaction);
-            self.in_transaction = true;
-        }
-    }
-
-    fn end_transaction(&mut self) {
-        (self.in_transaction, self.is_lost, self.has_engine_failed) = (false, false, false);
-        self.savepoints = Savepoints::default();
-    }
-
-    /// Handles a statement of a transaction that was rolled back with its connection.
-    fn run_in_lost(&mut self, control: Option<&Control>) -> Result<StatementOutcome> {
-        self.is_lost = true;
-        let lost = self.transaction_lost();
-        let outcome = self.savepoints.in_aborted(control);
-        if outcome.ends {
-            self.end_transaction();
-        }
-        match outcome.succeeds {
-            true => Ok(StatementOutcome::Nothing),
-            false => Err(lost),
-        }
-    }
-
-    fn transaction_lost(&self) -> Error {
-        let cause = match self.has_engine_failed {
-            true => ENGINE_RESTARTED,
-            false => "the connection to the server was lost",
+        let cause = match error {
+            // The server may have reported why it closed the connection.
+            Some(error)
+                if error.is_server_lost()
+                    || error.server_code().is_some() && !leader_lost(&error) =>
+            {
+                error.to_string()
+            }
+            _ if self.has_engine_failed => ENGINE_RESTARTED.to_owned(),
+            _ => "the connection to the server was lost".to_owned(),
         };
         Error::Input {
             message: format!("{cause}, and the open transaction was rolled back"),
-            advice: Some(
-                "run the transaction again from its BEGIN, or end it with ROLLBACK".to_owned(),
-            ),
+            advice: Some(advice.to_owned()),
         }
     }
 }
 
-/// Connects a client with the shell's settings.
-async fn connect(target: &Target) -> Result<Client> {
-    let connected = builder(target)?.connect().await;
-    connected.map_err(Error::client("cannot connect"))
+async fn connect(builder: &Builder) -> Result<Client> {
+    builder
+        .clone()
+        .connect()
+        .await
+        .map_err(Error::client("cannot connect"))
 }
 
+/// Returns a builder with the shell's settings.
 fn builder(target: &Target) -> Result<Builder> {
     let builder = target.access.builder()?;
     Ok(builder
         .servers(target.servers.iter().cloned())
-        .database(&target.database)
         .answer_timeout(ANSWER_TIMEOUT)
         .retry_deadline(FAILOVER_TIMEOUT))
-}
-
-/// Whether the error has one of the codes with which a server refuses the statements of an aborted transaction.
-fn is_aborted(error: &ferrolite_client::Error) -> bool {
-    matches!(
-        error.server_code(),
-        Some(ErrorCode::BUSY_SNAPSHOT | ABORT_ROLLBACK)
-    )
 }
 
 fn leader_lost(error: &ferrolite_client::Error) -> bool {

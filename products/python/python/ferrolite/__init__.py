@@ -31,6 +31,7 @@ from ._errors import MigrationError as MigrationError
 from ._errors import NotSupportedError as NotSupportedError
 from ._errors import OperationalError as OperationalError
 from ._errors import OutcomeUnknownError as OutcomeUnknownError
+from ._errors import PartlyAppliedError as PartlyAppliedError
 from ._errors import ProgrammingError as ProgrammingError
 from ._errors import TransactionAbortedError as TransactionAbortedError
 from ._errors import UnavailableError as UnavailableError

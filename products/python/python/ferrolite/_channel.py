@@ -123,6 +123,7 @@ class Channel:
         """Runs a statement for each item, in batches, and returns the number of changed rows."""
         self._prepare(False)
         runs, changed, outer = Runs(statement), 0, self.flush
+        commits_before = self.session.commits()
         if adapted_plain_types or self.trace is not None:
             parameters = (self._bind_early(statement, item) for item in parameters)
 
@@ -131,7 +132,7 @@ class Channel:
             self.flush = None
             try:
                 self._prepare(False)
-                changed += self.session.run_many(runs)
+                changed += self.session.run_many(runs, commits_before)
             finally:
                 self.flush = flush
 
@@ -153,6 +154,10 @@ class Channel:
         # Only a single statement can be repeated safely, so this one waits for the node.
         self.source.reach(lambda: self.session.run(statement_of("SELECT 1"), (), _bind))
         self.session.run_script(script, self.trace)
+
+    def abandon_transaction(self) -> None:
+        self._prepare(True)
+        self.session.abandon_transaction()
 
     def fence(self, lease: Lease) -> None:
         self._prepare(False)

@@ -141,7 +141,7 @@ class Connection(ConnectionBase, CompatibilityMethods):
     @isolation_level.setter
     def isolation_level(self, level: str | None) -> None:
         level = _valid_isolation_level(level)
-        if level is None:
+        if level is None and self._checked().session.in_transaction:
             self.commit()
         self._isolation_level = level
 
@@ -170,10 +170,9 @@ class Connection(ConnectionBase, CompatibilityMethods):
         channel = self._opened()
         if channel.session.in_transaction or self._autocommit is True:
             return
-        if self._autocommit is False:
-            channel.command("BEGIN")
-        elif self._isolation_level is not None:
-            channel.command(f"BEGIN {self._isolation_level}")
+        if self._autocommit is False or self._isolation_level is not None:
+            channel.session.permit_implicit_begin()
+            channel.command("BEGIN" if self._autocommit is False else f"BEGIN {self._isolation_level}")
 
     def _begin_next(self) -> None:
         if self._autocommit is False:
@@ -181,16 +180,19 @@ class Connection(ConnectionBase, CompatibilityMethods):
             with contextlib.suppress(UnavailableError):
                 self._begin_implicitly()
 
-    def _after_failure(self, error: BaseException, keeps_transaction: bool) -> None:
-        """After Ctrl-C, the caller cannot know whether its call has begun or ended a transaction, so none is left."""
-        if not isinstance(error, Exception) and not keeps_transaction:
-            self._discard_transaction()
+    def _after_failure(self, error: BaseException, was_in_transaction: bool, ends: bool = False) -> None:
+        if not isinstance(error, Exception):
+            self._after_cancellation(was_in_transaction, ends)
 
-    def _discard_transaction(self) -> None:
+    def _after_cancellation(self, was_in_transaction: bool, ends: bool) -> None:
+        """The caller cannot know whether its call has begun or ended a transaction, so none is left."""
         channel = self._channel
         if channel is not None and channel.session.in_transaction and not channel.is_guarded:
             with channel.lock, contextlib.suppress(Error):
-                channel.command("ROLLBACK")
+                if not was_in_transaction:
+                    channel.command("ROLLBACK")
+                elif ends:
+                    channel.abandon_transaction()
 
     def _end(self, sql: str) -> None:
         channel = self._checked()
@@ -198,17 +200,18 @@ class Connection(ConnectionBase, CompatibilityMethods):
             return
         with channel.lock:
             try:
-                if channel.session.in_transaction:
+                if channel.session.needs_end():
                     channel.command(sql)
             except BaseException as error:
-                self._after_failure(error, keeps_transaction=False)
+                self._after_failure(error, was_in_transaction=True, ends=True)
                 raise
             self._begin_next()
 
     def commit(self) -> None:
         """Commits the open transaction, and returns once a quorum has stored it.
 
-        Raises TransactionAbortedError if it was rolled back, and OutcomeUnknownError if no response came.
+        Raises TransactionAbortedError if it was rolled back, and OutcomeUnknownError if no leader can tell.
+        It raises them again until rollback().
         """
         self._end("COMMIT")
 
@@ -268,9 +271,11 @@ class Connection(ConnectionBase, CompatibilityMethods):
         channel.command("COMMIT")
 
     def _abort_guarded(self) -> None:
-        if self._channel is not None:
-            self._channel.is_guarded = False
-            self._discard_transaction()
+        if (channel := self._channel) is not None:
+            channel.is_guarded = False
+            with channel.lock, contextlib.suppress(Error):
+                if channel.session.needs_end():
+                    channel.command("ROLLBACK")
 
     def interrupt(self) -> None:
         """Stops the running statement, which raises OperationalError. Any thread may call this."""

@@ -111,7 +111,7 @@ class Cursor(CursorBase):
                     self._lastrowid = summary[0]
                     self._rowcount = summary[1] if statement.is_dml else -1
             except BaseException as error:
-                connection._after_failure(error, was_in_transaction and not statement.ends_transaction)
+                connection._after_failure(error, was_in_transaction, statement.ends_transaction)
                 raise
         self._rows, self._columns = iter(rows), columns or ()
         if connection._detect_types and rows:
@@ -151,7 +151,7 @@ class Cursor(CursorBase):
         with channel.lock:
             if connection._autocommit is False:
                 connection._begin_implicitly()
-            elif connection._autocommit is not True:
+            elif connection._autocommit is not True and channel.session.in_transaction:
                 connection.commit()
             was_in_transaction = channel.session.in_transaction
             try:

@@ -27,7 +27,7 @@ class InternalError(DatabaseError):
 
 
 class OperationalError(DatabaseError):
-    """The statement is invalid or could not run. It had no effect."""
+    """The statement is invalid or could not run. It had no effect, but earlier statements of its call remain."""
 
 
 class ProgrammingError(DatabaseError):
@@ -55,10 +55,17 @@ class TransactionAbortedError(OperationalError):
 
 
 class OutcomeUnknownError(DatabaseError):
-    """A write or commit was sent, but no response came. It may or may not have taken effect.
+    """A write or commit was sent, and no leader could tell its outcome. It may or may not have taken effect.
 
     This is not an OperationalError, because programs commonly retry those.
     """
+
+
+class PartlyAppliedError(OutcomeUnknownError):
+    """executemany() or executescript() was interrupted by a failover or a lock. Repeating it would apply a part twice."""
+
+    # The number of its statements or transactions that are known to have committed.
+    committed: int = 0
 
 
 class MigrationError(DatabaseError):
@@ -74,6 +81,7 @@ _BY_KIND: dict[str, type[Error]] = {
     "lease": LeaseLostError,
     "migration": MigrationError,
     "misuse": ProgrammingError,
+    "partial": PartlyAppliedError,
     "unavailable": UnavailableError,
     "unknown": OutcomeUnknownError,
 }

@@ -137,10 +137,11 @@ def open_source(location: Location, is_uri: bool, node: Node | None, timeout: fl
         raise cannot_open(f"no such access mode: {mode}")
     if name in ("", ":memory:") or mode == "memory":
         return _TemporarySource(access, setup, name if query.get("cache") == "shared" else None)
-    if mode == "ro" or query.get("immutable") == "1":
-        setup += "; PRAGMA query_only = ON"
     settings = access.settings(DEFAULT_DATABASE, [], setup)
-    return _DirectorySource(settings, _local.Directory.open(name, may_create=mode == "rwc"))
+    source = _DirectorySource(settings, _local.Directory.open(name, may_create=mode == "rwc"))
+    if mode == "ro" or query.get("immutable") == "1":
+        source.client = source.client.read_only()
+    return source
 
 
 def _parse_file_uri(uri: str) -> tuple[str, dict[str, str]]:

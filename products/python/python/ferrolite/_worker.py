@@ -15,6 +15,9 @@ from ._native import Cancellation
 _T = TypeVar("_T")
 _Job = Callable[[], None]
 
+# How long a cancelled commit or rollback may continue. Other tasks may have written in its transaction.
+_GRACE_SECONDS = 1.0
+
 
 class Worker:
     """Runs one call at a time, in order. Its thread ends when the object is collected or stopped."""
@@ -63,10 +66,12 @@ class Worker:
         self._jobs.put(function)
         self.stop()
 
-    async def run(self, function: Callable[[], _T], undo: Callable[[list[_T]], None] | None = None) -> _T:
+    async def run(
+        self, function: Callable[[], _T], undo: Callable[[list[_T]], None] | None = None, *, finishes: bool = False
+    ) -> _T:
         """Runs a call. If the task is cancelled, the call is interrupted, and undo runs before any other call.
 
-        undo receives the result, if the call has returned one.
+        undo receives the result, if the call has returned one. A call that finishes gets some time for that first.
         """
         results: list[_T] = []
         cancellation = Cancellation()
@@ -74,7 +79,10 @@ class Worker:
             try:
                 await asyncio.shield(self.post(lambda: results.append(cancellation.run(function))))
             except asyncio.CancelledError:
-                cancellation.cancel()
+                if finishes:
+                    asyncio.get_running_loop().call_later(_GRACE_SECONDS, cancellation.cancel)
+                else:
+                    cancellation.cancel()
                 if self.is_running:
                     # The caller then sees the final state. Another cancellation only ends this wait.
                     await asyncio.wait([self.post(lambda: undo and undo(results))])

@@ -6,7 +6,7 @@
                 print(row)
 
 Each connection has a thread. The methods mean the same as those of ferrolite.Connection. Cancelling a task interrupts
-its statement, and rolls back a transaction that the cancelled call has begun or was to end.
+its statement, and rolls back a transaction that the cancelled call has begun. A commit gets a second to finish.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import collections
 import itertools
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
@@ -29,6 +30,7 @@ from . import (
     NotSupportedError,
     OperationalError,
     OutcomeUnknownError,
+    PartlyAppliedError,
     ProgrammingError,
     Row,
     TransactionAbortedError,
@@ -64,6 +66,7 @@ __all__ = [
     "NotSupportedError",
     "OperationalError",
     "OutcomeUnknownError",
+    "PartlyAppliedError",
     "ProgrammingError",
     "Row",
     "TransactionAbortedError",
@@ -79,6 +82,10 @@ __all__ = [
 
 _T = TypeVar("_T")
 _CLOSED = "Cannot operate on a closed database."
+
+# A number for each task that has used a connection. Unlike id(), it is never reused.
+_callers: weakref.WeakKeyDictionary[asyncio.Task[Any], int] = weakref.WeakKeyDictionary()
+_numbers = itertools.count(1)
 
 
 class _Closable(Protocol):
@@ -165,7 +172,7 @@ class Cursor:
 
     async def executescript(self, sql_script: str) -> Cursor:
         self._fetched.clear()
-        await self.connection._call(lambda: self._cursor.executescript(sql_script), ends=True)
+        await self.connection._call(lambda: self._cursor.executescript(sql_script), ends=True, is_long=True)
         return self
 
     async def _fetch(self, count: int | None, ahead: int = 0) -> list[Any]:
@@ -302,23 +309,26 @@ class Connection:
     async def __aexit__(self, *error: object) -> None:
         await self.close()
 
-    async def _call(self, function: Callable[[], _T], ends: bool = False) -> _T:
+    async def _call(self, function: Callable[[], _T], ends: bool = False, is_long: bool = False) -> _T:
         """Runs a call on the thread. ends tells whether it may end a transaction."""
-        connection, keeps_transaction = self._connection, not ends
+        connection, task = self._connection, asyncio.current_task()
         if not self._worker.is_running:
             connection._opened().session.check()
             raise ferrolite.ProgrammingError(_CLOSED)
+        caller = 0 if task is None else _callers.setdefault(task, next(_numbers))
+        was_in_transaction: bool | None = None
 
         def call() -> _T:
-            nonlocal keeps_transaction
-            keeps_transaction &= connection.in_transaction
+            nonlocal was_in_transaction
+            was_in_transaction = connection.in_transaction
+            connection._opened().session.set_caller(caller)
             return function()
 
         def undo(_: object) -> None:
-            if not keeps_transaction:
-                connection._discard_transaction()
+            if was_in_transaction is not None:
+                connection._after_cancellation(was_in_transaction, ends)
 
-        return await self._worker.run(call, undo)
+        return await self._worker.run(call, undo, finishes=ends and not is_long)
 
     async def run(self, function: Callable[[ferrolite.Connection], _T]) -> _T:
         """Calls function with the synchronous connection, on the thread. This gives access to all of its methods."""

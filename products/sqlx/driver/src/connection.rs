@@ -65,9 +65,13 @@ impl FerroliteConnection {
     }
 
     /// Runs one statement, and returns the first part of its result.
-    pub(crate) async fn run(&mut self, sql: &Sql, values: Vec<Value>) -> Result<ResultPart> {
+    pub(crate) async fn run(
+        &mut self,
+        sql: &Sql,
+        values: Vec<Value>,
+    ) -> ferrolite_client::Result<ResultPart> {
         self.undo_savepoint().await?;
-        let part = self.driver.run(sql, 1, values).await.map_err(convert)?;
+        let part = self.driver.run(sql, 1, values).await?;
         self.last_response = Instant::now();
         Ok(part)
     }
@@ -86,7 +90,7 @@ impl Connection for FerroliteConnection {
         Ok(())
     }
 
-    /// Fails inside a transaction, because that is the only way to keep the pool from reusing the connection.
+    /// Fails inside a transaction and after a loss of temporary objects, because that is the only way to keep the pool from reusing the connection.
     async fn ping(&mut self) -> Result<()> {
         self.flush().await?;
         if self.is_in_transaction() || self.driver.in_transaction() {
@@ -94,7 +98,14 @@ impl Connection for FerroliteConnection {
             return Err(Error::Protocol(message.to_owned()));
         }
         if !self.driver.is_connected() || self.last_response.elapsed() > PING_VALIDITY {
-            Box::pin(self.run(&Sql::new("SELECT 1"), Vec::new())).await?;
+            Box::pin(self.run(&Sql::new("SELECT 1"), Vec::new()))
+                .await
+                .map_err(convert)?;
+        }
+        if self.driver.has_lost_state() {
+            return Err(Error::Protocol(
+                "the connection has lost its temporary objects".to_owned(),
+            ));
         }
         Ok(())
     }
@@ -116,7 +127,7 @@ impl Connection for FerroliteConnection {
 
     async fn flush(&mut self) -> Result<()> {
         self.driver.settle().await;
-        self.undo_savepoint().await
+        self.undo_savepoint().await.map_err(convert)
     }
 
     fn should_flush(&self) -> bool {

@@ -52,6 +52,7 @@ struct Execution<'c> {
     arguments: Vec<Value>,
     /// The number of statements that have been started.
     started: usize,
+    commits_before: u64,
     /// The current statement's, until its summary has been returned.
     header: Option<Arc<Header>>,
     /// What is left of the last part.
@@ -72,6 +73,7 @@ impl<'c> Execution<'c> {
             script: connection.script(&sql, is_cached),
             arguments: arguments.unwrap_or_default().0.0,
             started: 0,
+            commits_before: connection.driver.commits(),
             header: None,
             values: Vec::new().into_iter(),
             summary: None,
@@ -95,7 +97,12 @@ impl<'c> Execution<'c> {
                         self.logger.increase_rows_affected(summary.rows_affected);
                         return Ok(Some(Either::Left(FerroliteQueryResult(summary))));
                     }
-                    None => self.connection.driver.next().await.map_err(convert)?,
+                    None => self
+                        .connection
+                        .driver
+                        .next()
+                        .await
+                        .map_err(|it| self.error(it))?,
                 },
                 None if self.started == self.script.steps.len() => return Ok(None),
                 None => self.start().await?,
@@ -110,7 +117,11 @@ impl<'c> Execution<'c> {
         };
         let values = self.script.bind(step, &mut self.arguments)?;
         self.started += 1;
-        let mut part = self.connection.run(&step.sql, values).await?;
+        let mut part = self
+            .connection
+            .run(&step.sql, values)
+            .await
+            .map_err(|it| self.error(it))?;
         self.header = Some(step.header(part.columns.take().unwrap_or_default()));
         Ok(part)
     }
@@ -128,6 +139,14 @@ impl<'c> Execution<'c> {
             }
         }
         Ok(first)
+    }
+
+    fn error(&self, error: ferrolite_client::Error) -> Error {
+        convert(
+            self.connection
+                .driver
+                .error_of_call(self.commits_before, error),
+        )
     }
 
     fn stop(&mut self) {

@@ -44,7 +44,7 @@ impl Levels {
 
 impl FerroliteConnection {
     /// Rolls back the savepoint that was dropped, if any. This method is cancel safe.
-    pub(crate) async fn undo_savepoint(&mut self) -> Result<()> {
+    pub(crate) async fn undo_savepoint(&mut self) -> ferrolite_client::Result<()> {
         let Some(number) = self.levels.to_undo else {
             return Ok(());
         };
@@ -53,7 +53,7 @@ impl FerroliteConnection {
                 Ok(_) => {}
                 // A cancelled call has released it.
                 Err(error) if error.server_code() == Some(ErrorCode::ERROR) => break,
-                Err(error) => return Err(convert(error)),
+                Err(error) => return Err(error),
             }
         }
         self.levels.to_undo = None;
@@ -61,7 +61,7 @@ impl FerroliteConnection {
     }
 
     async fn control(&mut self, sql: &Sql) -> Result<()> {
-        self.run(sql, Vec::new()).await.map(drop)
+        self.run(sql, Vec::new()).await.map(drop).map_err(convert)
     }
 }
 
@@ -119,7 +119,7 @@ impl TransactionManager for FerroliteTransactionManager {
         // If this call is cancelled, the level is dropped once more.
         connection.levels.open.push(Level::Empty);
         connection.driver.settle().await;
-        connection.undo_savepoint().await?;
+        connection.undo_savepoint().await.map_err(convert)?;
         connection.levels.open.pop();
         Ok(())
     }

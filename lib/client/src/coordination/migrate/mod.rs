@@ -19,7 +19,6 @@ use super::random_id;
 use super::retry::{RetryBudget, is_transient};
 use crate::losses::Losses;
 use crate::session::Call;
-use crate::sql::Effect;
 use crate::{Client, Error, Result, Row, Session, Transaction};
 
 /// The pause between two requests for the write lock.
@@ -173,8 +172,7 @@ impl Run<'_> {
             true => "PRAGMA foreign_keys = ON",
             false => "PRAGMA foreign_keys = OFF",
         };
-        let mut setting = Call::execute(setting, Vec::new());
-        session.run(Effect::Read, &mut setting).await?;
+        session.run(&mut Call::setting(setting)).await?;
         let mut transaction = match session.transaction().await {
             Ok(transaction) => transaction.guarded(),
             Err(error) if error.is_busy() => {

@@ -26,6 +26,8 @@ struct Shared {
     doubt: Notify,
     /// How long a node may take to accept a connection or to respond.
     patience: Duration,
+    /// Remembers the cluster, which only the configured servers can replace.
+    configured: Builder,
 }
 
 /// The proxy's view of the cluster.
@@ -56,6 +58,7 @@ pub(super) fn follow(
         leader: watch::Sender::new(None),
         doubt: Notify::new(),
         patience,
+        configured: Client::builder().servers(&seeds),
     });
     let follower = Follower {
         shared: Arc::clone(&shared),
@@ -74,6 +77,10 @@ impl ferrolite_http::Cluster for Followed {
 
     fn leader(&self) -> Option<(u64, String)> {
         self.shared.leader.borrow().clone()
+    }
+
+    fn identity(&self) -> Option<u64> {
+        self.shared.configured.cluster_identity()
     }
 
     async fn wait_for_leader(
@@ -143,7 +150,13 @@ impl Follower {
     /// Returns a client, and the address at which it has reached the leader.
     async fn find_leader(&mut self) -> Result<(Client, String), Error> {
         let servers = self.members.iter().chain(&self.seeds);
-        let client = self.builder.clone().servers(servers).connect().await?;
+        let client = self
+            .builder
+            .clone()
+            .servers(servers)
+            .same_cluster_as(&self.shared.configured)
+            .connect()
+            .await?;
         if self.members.is_empty() {
             // The leader may fail before it is watched.
             self.members = addresses(client.cluster().await?);
@@ -172,6 +185,7 @@ impl Follower {
             return Ok(());
         };
         let (mut node, mut first) = (node?, None);
+        node.check_cluster(&self.shared.configured).await?;
         loop {
             let Ok(members) = timeout(patience, node.cluster()).await else {
                 return Ok(());

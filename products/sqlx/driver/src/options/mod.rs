@@ -26,6 +26,7 @@ pub struct FerroliteConnectOptions {
     source: Source,
     database: String,
     pragmas: Vec<(Cow<'static, str>, Cow<'static, str>)>,
+    is_read_only: bool,
     cache_capacity: usize,
     pub(crate) log_settings: LogSettings,
 }
@@ -71,6 +72,7 @@ impl FerroliteConnectOptions {
             source,
             database,
             pragmas: Vec::new(),
+            is_read_only: false,
             cache_capacity: DEFAULT_CACHE_CAPACITY,
             log_settings: LogSettings::default(),
         }
@@ -110,7 +112,10 @@ impl FerroliteConnectOptions {
     /// Sets whether writes are rejected.
     #[must_use]
     pub fn read_only(self, is_read_only: bool) -> Self {
-        self.pragma("query_only", is_read_only.to_string())
+        Self {
+            is_read_only,
+            ..self
+        }
     }
 
     /// Sets how long a statement waits for the write lock. The default is the server's.
@@ -155,8 +160,8 @@ impl FerroliteConnectOptions {
     pub(crate) async fn client(&self) -> Result<Client> {
         match &self.source {
             Source::Client(client) => Ok(client.with_database(&self.database)),
-            Source::Servers(servers, builder) => {
-                let builder = builder.clone().servers(servers).database(&self.database);
+            Source::Servers(_, builder) => {
+                let builder = builder.clone().database(&self.database);
                 builder.connect().await.map_err(convert)
             }
         }
@@ -179,6 +184,11 @@ impl ConnectOptions for FerroliteConnectOptions {
 
     async fn connect(&self) -> Result<FerroliteConnection> {
         let client = Box::pin(self.client()).await?;
+        let client = if self.is_read_only {
+            client.read_only()
+        } else {
+            client
+        };
         let driver = Box::pin(client.driver()).await.map_err(convert)?;
         let log_settings = self.log_settings.clone();
         let mut connection = FerroliteConnection::new(driver, log_settings, self.cache_capacity);

@@ -52,7 +52,9 @@ pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> 
         "" => DEFAULT_DATABASE.to_owned(),
         name => decoded(name)?,
     };
-    let source = Source::Servers(servers, Box::new(builder(options)?));
+    // All connections of a pool share this builder, and so stay with one cluster.
+    let builder = builder(options)?.servers(&servers);
+    let source = Source::Servers(servers, Box::new(builder));
     let parsed = FerroliteConnectOptions::with_source(database, source);
     Ok(match is_read_only {
         true => parsed.read_only(true),

@@ -1,0 +1,183 @@
+//! Writes happen exactly once, and in the client's own cluster.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use ferrolite_client::host::{Connecting, Host};
+use ferrolite_client::{Client, Result};
+use ferrolite_harness::repetitions;
+use ferrolite_socket::{Socket, SocketSet};
+use ferrolite_wire::Secret;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+
+use crate::harness::{Cluster, eventually, finished, program, text};
+
+const CLIENTS: u64 = 16;
+const INCREMENT: &str = "UPDATE counter SET n = n + 1 RETURNING n";
+
+/// Opens connections that can be cut.
+#[derive(Debug)]
+struct Cables(Vec<String>, SocketSet);
+
+impl Host for Cables {
+    fn servers(&self) -> Vec<String> {
+        self.0.clone()
+    }
+
+    fn replica(&self) -> Option<&str> {
+        None
+    }
+
+    fn has_stopped(&self) -> bool {
+        false
+    }
+
+    fn login(&self) -> Option<(String, Secret)> {
+        None
+    }
+
+    fn connect<'a>(&'a self, address: &'a str, _: Duration) -> Connecting<'a> {
+        Box::pin(async move {
+            let stream = TcpStream::connect(address).await?;
+            stream.set_nodelay(true)?;
+            let socket = Socket::new(stream);
+            self.1.add(&socket);
+            Ok(socket.into())
+        })
+    }
+}
+
+async fn increment(client: &Client, way: u64) -> Result<u64> {
+    match way % 3 {
+        0 => client.query_one(INCREMENT, ()).await,
+        1 => client.prepare(INCREMENT).await?.query_one(()).await,
+        _ => {
+            let mut transaction = client.transaction().await?;
+            let value = transaction.query_one(INCREMENT, ()).await?;
+            transaction.commit().await.map(|()| value)
+        }
+    }
+}
+
+/// Each round kills the leader, and cuts all connections.
+async fn count_through_failures(rounds: u32) {
+    let mut cluster = Cluster::with_options(3, &["--latency-ms", "20"]).await;
+    let observer = cluster.client().await;
+    observer
+        .execute("CREATE TABLE counter AS SELECT 0 AS n", ())
+        .await
+        .unwrap();
+    let cables = Arc::new(Cables(cluster.addresses(), SocketSet::default()));
+    let (highest, is_done) = (
+        Arc::new(AtomicU64::new(0)),
+        Arc::new(AtomicBool::new(false)),
+    );
+    let mut clients = JoinSet::new();
+    for way in 0..CLIENTS {
+        let client = cluster
+            .builder()
+            .host(cables.clone())
+            .connect()
+            .await
+            .unwrap();
+        let (highest, is_done) = (Arc::clone(&highest), Arc::clone(&is_done));
+        clients.spawn(async move {
+            let mut values = Vec::new();
+            while !is_done.load(SeqCst) {
+                match increment(&client, way).await {
+                    Ok(value) => {
+                        highest.fetch_max(value, SeqCst);
+                        values.push(value);
+                    }
+                    Err(error) => assert!(!error.is_outcome_unknown(), "{error:?}"),
+                }
+            }
+            values
+        });
+    }
+    let progress = async || {
+        let target = highest.load(SeqCst) + 2 * CLIENTS;
+        eventually("increments", async || {
+            (highest.load(SeqCst) > target).then_some(())
+        })
+        .await;
+    };
+    for _ in 0..rounds {
+        progress().await;
+        cables.1.shut_down();
+        progress().await;
+        let leader = cluster.leader().await;
+        cluster.node(leader).kill();
+        cluster.revive().await.unwrap();
+    }
+    is_done.store(true, SeqCst);
+    let mut values = clients.join_all().await.concat();
+    values.sort_unstable();
+    let counter: u64 = observer
+        .query_one("SELECT n FROM counter", ())
+        .await
+        .unwrap();
+    println!("{} successes, and the counter is {counter}", values.len());
+    assert!(values.into_iter().eq(1..=counter));
+}
+
+#[tokio::test]
+async fn a_counter_equals_the_reported_successes() {
+    count_through_failures(repetitions(3, 15)).await;
+}
+
+#[tokio::test]
+#[ignore = "takes minutes"]
+async fn a_counter_survives_200_leaders() {
+    count_through_failures(200).await;
+}
+
+#[tokio::test]
+async fn a_client_follows_a_recovery_but_no_stranger() {
+    let mut cluster = Cluster::start(3).await;
+    let client = cluster
+        .builder()
+        .retry_deadline(Duration::from_secs(2))
+        .connect()
+        .await
+        .unwrap();
+    let create = async || {
+        client
+            .execute("CREATE TABLE IF NOT EXISTS own(a)", ())
+            .await
+            .ok()
+    };
+    eventually("a write", create).await;
+
+    // Another cluster gets the leader's address.
+    let lost = cluster.leader().await;
+    cluster.node(lost).kill();
+    let mut other = cluster.make(9);
+    other.address = cluster.node(lost).address.clone();
+    other.spawn(&["--bootstrap"]).unwrap();
+    other.ready().await.unwrap();
+    eventually("a write", create).await;
+
+    let others: Vec<_> = (1..=3).filter(|id| *id != lost).collect();
+    let left = cluster.leader_among(&others).await;
+    others.iter().for_each(|id| cluster.node(*id).kill());
+    assert!(create().await.is_none());
+    let voters = format!("--voters={left}={}", cluster.node(left).address);
+    let printed = finished(
+        program()
+            .args(["recover", "--yes", &voters])
+            .arg(&cluster.node(left).directory),
+    )
+    .await;
+    assert!(printed.status.success(), "{}", text(&printed.stderr));
+    cluster.node(left).start(&[]).await;
+    eventually("a write", async || {
+        client.execute("INSERT INTO own VALUES (1)", ()).await.ok()
+    })
+    .await;
+    let stranger = Client::connect([other.address.clone()]).await.unwrap();
+    let tables = stranger.query_one::<u64>("SELECT count(*) FROM sqlite_schema", ());
+    assert_eq!(tables.await.unwrap(), 0);
+}
