@@ -3,129 +3,84 @@
     matrix.py [PART_OF_A_ROW_NAME…]
 
 CLUSTER_DIR, SERVER_PROGRAM and FERROLITE_CACHE are as for the other checks. Prints as they do. With VERBOSE set, it also
-prints each client's error.
+prints each client's error. CLIENTS selects clients by name.
 
-Each client runs in an adapter process and has its own database. All clients meet each failure at the same time. An
-adapter reads a job as one line of JSON:
-
-    {"node": a follower, "leader": ADDRESS, "servers": [ADDRESS…], "database": NAME, "mode": MODE, "sql": [TEXT…]}
-
-It connects, prints `ready`, and waits for a line. It then runs the SQL and prints `ok` or `error TEXT`. In the mode
-`transaction`, a client with interactive transactions runs the SQL before `ready`, and only commits afterwards.
+Each client has its own database. All clients meet each failure at the same time.
 """
 
 import contextlib
-import json
 import os
-import queue
 import re
-import shutil
-import subprocess
 import sys
-import threading
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from pathlib import Path
 
-from nodes import DEADLINE_SECONDS, STANDBY, VOTERS, Nodes, wait_for
-
-HERE = Path(__file__).parent
-CACHE = Path(os.environ["FERROLITE_CACHE"])
+from applications import DESCRIPTIONS, Client, Failure, ignored_errors, repeated_commit, retried, script, shared_connection, statement, transaction
+from nodes import STANDBY, VOTERS, Nodes, wait_for
 
 # What a client reports.
-SUCCESS, NO_EFFECT, UNKNOWN, PARTIAL = "success", "no effect", "unknown outcome", "partly applied"
+SUCCESS, NO_EFFECT, UNKNOWN, PARTIAL = "ok", "failed", "unknown", "partial"
 # The documented signs of an unknown outcome: the node's messages, a broken connection and a client's own timeout.
-SAYS_UNKNOWN = re.compile(r"leadership lost|unknown|may or may not|bad connection|EOF|Connection closed|DqliteConnectionError|"
-                          r"AmbiguousCommitError|TimeoutError")
+SAYS_UNKNOWN = re.compile(r"leadership lost|unknown|may or may not|partly applied|bad connection|EOF|Connection closed|"
+                          r"DqliteConnectionError|AmbiguousCommitError|TimeoutError")
+THREADS = ThreadPoolExecutor(len(DESCRIPTIONS))
 
 
-def python(packages, interpreter="python3"):
-    return ["env", f"PYTHONPATH={CACHE / packages}", interpreter, "-B", HERE / "adapters.py"]
-
-
-NODE = ["node", CACHE / "node" / "adapters.mjs"]
-HTTP, DJANGO = python("http-packages"), python("django-packages")
-DQLITE = python("python-packages", CACHE / "bin" / "python")
-# The protocol and the adapter of each client.
-CLIENTS = {
-    "libsql-js-http": ("hrana", NODE),
-    "libsql-js-ws": ("hrana", NODE),
-    "drizzle": ("hrana", NODE),
-    "kysely": ("hrana", NODE),
-    "rqlite-js": ("rqlite", NODE),
-    "libsql-python": ("hrana", HTTP),
-    "sqlalchemy-libsql": ("hrana", HTTP),
-    "django": ("hrana", DJANGO),
-    "libsql-client": ("hrana", DJANGO),
-    "pyrqlite": ("rqlite", HTTP),
-    "dqlite-client": ("dqlite", DQLITE),
-    "sqlalchemy-dqlite": ("dqlite", DQLITE),
-    "alembic": ("dqlite", DQLITE),
-    "go-dqlite": ("dqlite", [CACHE / "bin" / "go-checks", "-adapter"]),
-    "ferrolite-client": ("dqlite", HTTP),
-}
-
-
-class Client:
-    def __init__(self, name):
-        self.name = name
-        self.protocol, command = CLIENTS[name]
-        # pyrqlite cannot select a database.
-        self.database = "default" if name == "pyrqlite" else name
-        self.process = subprocess.Popen([*command, name], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.lines = queue.Queue()
-        self.reply = None
-        threading.Thread(target=self.read, daemon=True).start()
-
-    def read(self):
-        for line in self.process.stdout:
-            self.lines.put(line.strip())
-        self.lines.put("the adapter has exited")
-
-    def send(self, line):
-        print(line, file=self.process.stdin, flush=True)
-
-    def receive(self):
-        self.reply = self.lines.get(timeout=DEADLINE_SECONDS)
-        assert self.reply.split(" ")[0] in ("ready", "ok", "error"), f"{self.name}: {self.reply}"
-
-    def report(self):
-        if self.reply == "ok":
-            return SUCCESS
-        if "partly applied" in self.reply:
-            return PARTIAL
-        return UNKNOWN if SAYS_UNKNOWN.search(self.reply.removeprefix("error ")) else NO_EFFECT
+@dataclass
+class Report:
+    outcome: str
+    # The number of rows that a success implies.
+    rows: int
+    error: str = ""
 
 
 class Run:
     """The writes of all clients for one row. A failure calls `prepare`, `start` and `finish`, and acts between them."""
 
-    def __init__(self, nodes, clients, mode, sql):
-        self.nodes, self.clients, self.mode, self.sql = nodes, clients, mode, sql
+    def __init__(self, nodes, clients, application, sql):
+        self.nodes, self.clients, self.sql = nodes, clients, sql
         self.leader = nodes.leader()
         self.followers = [node for node in VOTERS if node != self.leader]
+        self.applications = {client: self.connected(client, application) for client in clients}
+        self.reports, self.running = {}, []
+
+    def connected(self, client, application):
+        first = self.leader if client.protocol == "dqlite" else STANDBY
+        client.servers = [self.nodes.addresses[node] for node in (first, *self.followers)]
+        # A pool may hold a connection to an earlier leader.
+        assert any(client.succeeds("statement", "SELECT '' || count(*) FROM t") for _ in range(3)), f"{client.name} cannot read"
+        return (yield from application(client, self.sql))
+
+    def advance(self, client):
+        try:
+            next(self.applications[client])
+            return
+        except StopIteration as end:
+            self.reports[client] = Report(SUCCESS, end.value or len(self.sql))
+        except Failure as failure:
+            # Without a documented sign, a user takes an error to mean that nothing happened.
+            is_silent = failure.outcome == UNKNOWN and not SAYS_UNKNOWN.search(str(failure))
+            self.reports[client] = Report(NO_EFFECT if is_silent else failure.outcome, len(self.sql), str(failure))
+        client.succeeds("close")
 
     def prepare(self):
-        addresses = self.nodes.addresses
-        job = {"node": addresses[STANDBY], "leader": addresses[self.leader], "mode": self.mode, "sql": self.sql,
-               "servers": [addresses[node] for node in (self.leader, *self.followers)]}
-        for client in self.clients:
-            client.send(json.dumps({**job, "database": client.database}))
-        for client in self.clients:
-            client.receive()
+        self.start()
+        self.finish()
 
     def raft(self):
         return self.nodes.store(self.leader)["raft"]
 
     def pending(self):
-        return [client for client in self.clients if client.reply == "ready"]
+        return [client for client in self.clients if client not in self.reports]
 
     def start(self):
-        for client in self.pending():
-            client.send("go")
+        self.running = [(client, THREADS.submit(self.advance, client)) for client in self.pending()]
 
     def finish(self):
-        for client in self.pending():
-            client.receive()
+        for client, future in self.running:
+            wait_for(f"the report of {client.name}", future.done, 0.01)
+            future.result()
 
 
 def undisturbed(run):
@@ -143,21 +98,18 @@ def locked(run):
 
 
 def stalled(run):
-    """Starts the writes while the followers are paused. Returns whether all have reached the leader's log."""
+    """Starts the writes while the followers are paused, and waits until all have reached the leader's log."""
     run.prepare()
     run.nodes.pause(*run.followers)
     last = run.raft()["last_log_index"] + len(run.pending())
     run.start()
     wait_for("the writes", lambda: (raft := run.raft())["last_log_index"] >= last or raft["state"] != "Leader")
-    return run.raft()["last_log_index"] >= last
 
 
 def without_quorum(run):
-    if stalled(run):
-        wait_for("the leader to step down", lambda: run.raft()["state"] != "Leader")
-    else:
-        # A late write would succeed on the next leader.
-        run.finish()
+    stalled(run)
+    wait_for("the leader to step down", lambda: run.raft()["state"] != "Leader")
+    assert all(it.outcome != SUCCESS for it in list(run.reports.values())), "a write succeeded without a quorum"
     run.nodes.resume(*run.followers)
     run.finish()
 
@@ -179,17 +131,25 @@ def crashed(run):
     run.nodes.start(run.leader)
 
 
+def crashed_early(run):
+    run.prepare()
+    run.nodes.kill(run.leader)
+    run.start()
+    run.finish()
+    run.nodes.start(run.leader)
+
+
 @dataclass
 class Row:
     name: str
     failure: object
-    modes: tuple
+    applications: tuple
     # TAG becomes a number that identifies the writes. A transaction begins with one more INSERT.
     sql: list
     # The reports that are acceptable, and a pattern for the error.
     reports: tuple
     error: str = ""
-    # The only acceptable report of certain clients or protocols.
+    # The only acceptable report of certain clients, traits or protocols.
     exceptions: dict = field(default_factory=dict)
 
 
@@ -197,70 +157,78 @@ def insert(x="0", parent="NULL", returning=""):
     return f"INSERT INTO t(tag, x, parent) VALUES (TAG, {x}, {parent}){returning and ' RETURNING ' + returning}"
 
 
-BOTH = ("statement", "transaction")
+BOTH = (statement, transaction)
+CARELESS = (repeated_commit, ignored_errors, shared_connection)
 ERROR = (NO_EFFECT, UNKNOWN)
-# These have no call for scripts, and their statements must be alone. pyrqlite runs a script in a transaction.
-ATOMIC_SCRIPTS = ("drizzle", "kysely", "sqlalchemy-dqlite", "alembic", "pyrqlite")
+ANY = (*ERROR, SUCCESS)
+# Our clients, and the follower or proxy of an HTTP client, ask the next leader.
+RESOLVED = dict.fromkeys(("resolves", "rqlite", "libsql-http", "proxy-http", "drizzle", "kysely"), SUCCESS)
+# An rqlite transaction is one request, which the next leader runs.
+LOST = {"rqlite": SUCCESS, "resolves": NO_EFFECT}
 ROWS = [
-    Row("no failure", undisturbed, (*BOTH, "script"), [insert()], (SUCCESS,)),
-    Row("lock timeout", locked, (*BOTH, "script"), [insert()], (NO_EFFECT,), "database is locked"),
-    Row("lock timeout with RETURNING", locked, ("statement",), [insert(returning="x")], (NO_EFFECT,), "database is locked"),
-    Row("deferred constraint", undisturbed, BOTH, [insert(parent="7")], (NO_EFFECT,), "FOREIGN KEY constraint failed"),
+    Row("no failure", undisturbed, (*BOTH, script, ignored_errors), [insert()], (SUCCESS,)),
+    Row("cancelled task", undisturbed, (shared_connection,), [insert()], (SUCCESS, NO_EFFECT)),
+    Row("lock timeout", locked, (*BOTH, script), [insert()], (NO_EFFECT,), "database is locked"),
+    Row("lock timeout with RETURNING", locked, (statement,), [insert(returning="x")], (NO_EFFECT,), "database is locked"),
+    Row("deferred constraint", undisturbed, (*BOTH, repeated_commit), [insert(parent="7")], (NO_EFFECT,), "FOREIGN KEY constraint failed"),
     Row("deferred constraint with RETURNING", undisturbed, BOTH, [insert(parent="7", returning="x")], (NO_EFFECT,), "FOREIGN KEY"),
-    Row("size limit", undisturbed, BOTH, [insert("zeroblob(1500000)")], (NO_EFFECT,), "transaction too large"),
+    Row("size limit", undisturbed, (*BOTH, repeated_commit), [insert("zeroblob(1500000)")], (NO_EFFECT,), "transaction too large"),
     Row("unencodable result: infinity", undisturbed, BOTH, [insert("9e999", returning="x")], (NO_EFFECT,), "infinite",
         {"rqlite": SUCCESS, "dqlite": SUCCESS}),
     Row("unencodable result: invalid UTF-8", undisturbed, BOTH, [insert("x'ff'", returning="CAST(x AS TEXT)")], (SUCCESS,)),
-    Row("partly executed script", undisturbed, ("script",), [f"{insert()}; {insert('NULL')}"], (PARTIAL,), "",
-        dict.fromkeys(ATOMIC_SCRIPTS, NO_EFFECT)),
-    Row("lost quorum", without_quorum, BOTH, [insert()], ERROR),
-    # An rqlite transaction is one request, which the next leader runs.
-    Row("leader change: transfer", transferred, ("transaction",), [insert()], ERROR, "", {"rqlite": SUCCESS}),
-    # A write that had not reached the log runs on the next leader.
-    Row("leader change: crash", crashed, ("statement",), [insert()], (*ERROR, SUCCESS)),
+    Row("partly executed script", undisturbed, (script,), [insert(), insert("NULL")], (PARTIAL,), "", {"atomic-scripts": NO_EFFECT}),
+    # The next leader commits the write, or runs it again.
+    Row("lost quorum", without_quorum, (*BOTH, repeated_commit), [insert()], ANY),
+    Row("leader change: transfer", transferred, (transaction, *CARELESS), [insert()], ERROR, "", LOST),
+    Row("leader change: transfer", transferred, (retried(transaction),), [insert()], ANY, "", RESOLVED),
+    Row("leader change: crash", crashed, (retried(statement), retried(transaction)), [insert()], ANY, "", RESOLVED),
+    Row("leader change: crash", crashed, (retried(script),), [insert()] * 3, (*ANY, PARTIAL)),
+    Row("leader change: crash before the commit", crashed_early, CARELESS, [insert()], ERROR, "", LOST),
 ]
 
 
-def problem(row, client, statements, stored):
-    """Why the client's report is wrong, or None. `stored` rows of its `statements` are in the database."""
-    report = client.report()
-    exception = row.exceptions.get(client.name) or row.exceptions.get(client.protocol)
-    allowed = (exception,) if exception else row.reports
-    if report == NO_EFFECT and allowed == (PARTIAL,) and client.protocol == "dqlite":
-        # As in dqlite and SQLite, the error describes only the statement that failed.
-        report = PARTIAL
-    possible = {SUCCESS: [statements], NO_EFFECT: [0], UNKNOWN: [0, statements], PARTIAL: [1]}[report]
-    if stored not in possible:
-        return f"reported {report}, and {stored} rows are stored"
-    if report not in allowed:
-        return f"reported {report}, expected {' or '.join(allowed)}"
-    if report != SUCCESS and not re.search(row.error, client.reply):
+def problem(row, client, report, is_script, stored):
+    """Why the client's report is wrong, or None. `stored` of its rows are in the database."""
+    outcome = report.outcome
+    exceptions = [row.exceptions[key] for key in (client.name, *client.traits, client.protocol) if key in row.exceptions]
+    allowed = exceptions[:1] or list(row.reports)
+    if outcome == NO_EFFECT and allowed == [PARTIAL] and client.protocol == "dqlite":
+        # As in dqlite and SQLite, the error of a constraint describes only the statement that failed.
+        outcome = PARTIAL
+    unknown = range(report.rows + 1) if is_script else [0, report.rows]
+    if stored not in {SUCCESS: [report.rows], NO_EFFECT: [0], UNKNOWN: unknown, PARTIAL: range(1, report.rows)}[outcome]:
+        return f"reported {outcome}, and {stored} rows are stored"
+    if outcome not in allowed:
+        return f"reported {outcome}, expected {' or '.join(allowed)}"
+    if outcome != SUCCESS and not re.search(row.error, report.error):
         return f"expected the error '{row.error}'"
     return None
 
 
-def check(nodes, clients, row, mode, tag):
-    sql = [text.replace("TAG", str(tag)) for text in [insert()] * (mode == "transaction") + row.sql]
-    row.failure(Run(nodes, clients, mode, sql))
+def check(nodes, clients, row, application, tag):
+    habit = application.__name__.replace("_", " ")
+    is_transaction = not habit.endswith(("statement", "script"))
+    run = Run(nodes, clients, application, [text.replace("TAG", str(tag)) for text in [insert()] * is_transaction + row.sql])
+    row.failure(run)
     nodes.leader()
     for client in clients:
         # This write also shows that the client has left no lock.
         wait_for(f"the write lock of {client.name}", lambda client=client: "error" not in nodes.request(
             STANDBY, f"/{client.database}/db/execute", ["DELETE FROM parent"])[1])
         stored = len(nodes.column(client.database, f"SELECT tag FROM t WHERE tag = {tag}"))
-        name = f"{row.name}, {mode}: {client.name}"
-        if reason := problem(row, client, len(sql), stored):
-            print(f"not ok - {name}: {reason}: {client.reply:.300}")
+        name, report = f"{row.name}, {habit}: {client.name}", run.reports[client]
+        if reason := problem(row, client, report, habit.endswith("script"), stored):
+            print(f"not ok - {name}: {reason}: {report.error:.300}")
         else:
-            print(f"ok - {name}" + (f": {stored} rows, {client.reply:.300}" if os.environ.get("VERBOSE") else ""))
+            print(f"ok - {name}" + (f": {stored} rows, {report.outcome} {report.error:.300}" if os.environ.get("VERBOSE") else ""))
 
 
 def main():
     sys.stdout.reconfigure(line_buffering=True)
-    # Node.js looks for packages from the directory of a program.
-    shutil.copy(HERE / "adapters.mjs", NODE[1])
     with contextlib.ExitStack() as stack:
-        clients = [Client(name) for name in CLIENTS]
+        # The replicas' files.
+        os.environ["TMPDIR"] = stack.enter_context(tempfile.TemporaryDirectory())
+        clients = [Client(it) for it in DESCRIPTIONS if it["name"] in os.environ.get("CLIENTS", it["name"]).split(",")]
         for client in clients:
             stack.callback(client.process.kill)
         nodes = stack.enter_context(Nodes())
@@ -268,9 +236,9 @@ def main():
             nodes.execute(client.database, "CREATE TABLE parent(id INTEGER PRIMARY KEY)",
                           "CREATE TABLE t(tag, x NOT NULL, parent REFERENCES parent DEFERRABLE INITIALLY DEFERRED)")
         rows = [row for row in ROWS if any(part in row.name for part in sys.argv[1:] or [""])]
-        cells = [(row, mode) for row in rows for mode in row.modes]
-        for tag, (row, mode) in enumerate(cells):
-            check(nodes, clients, row, mode, tag)
+        cells = [(row, application) for row in rows for application in row.applications]
+        for tag, (row, application) in enumerate(cells):
+            check(nodes, clients, row, application, tag)
     print("end")
 
 

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use ferrolite_harness::run_harness;
 use ferrolite_conformance::{Options, run};
+use ferrolite_harness::run_harness;
 use tokio::task::LocalSet;
 
 #[tokio::main(flavor = "current_thread")]

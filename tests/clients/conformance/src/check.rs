@@ -12,7 +12,7 @@ use ferrolite_workloads::check::bank;
 use ferrolite_workloads::check::serializable::{self, Committed, MicroOp, Transaction};
 use ferrolite_workloads::{Anomaly, Outcome, Violation};
 
-use crate::clients::Client;
+use crate::clients::{Client, Trait};
 use crate::load::Operation;
 use crate::protocol::Method;
 use crate::workload::{ACCOUNTS, Append, Step};
@@ -152,7 +152,7 @@ pub(crate) fn missing_progress(client: Client, operations: &[Operation]) -> Vec<
             missing.push(what.to_owned());
         }
     };
-    for method in client.methods() {
+    for method in &client.methods {
         require(&format!("{method:?}"), &|call| {
             call.is_ok() && call.request.method == *method
         });
@@ -175,7 +175,7 @@ pub(crate) fn missing_progress(client: Client, operations: &[Operation]) -> Vec<
     require("failed writes", &|call| {
         call.is_failed() && call.request.writes()
     });
-    if client.cancels() {
+    if client.has(Trait::Cancels) {
         require(
             "cancelled calls",
             &|call| matches!(&call.outcome, Outcome::Failed(why) | Outcome::Unknown(why) if why.starts_with("cancelled")),

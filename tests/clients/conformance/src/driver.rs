@@ -9,12 +9,12 @@ use ferrolite_client::{Client as Admin, TransactionMode};
 use ferrolite_harness::{Cluster, Node, Program, Result, WAIT_TIMEOUT, eventually};
 use ferrolite_workloads::{FINISH, Outcome};
 
+use crate::adapter::Adapter;
 use crate::check::{Checker, calls_of, missing_progress};
-use crate::clients::Client;
+use crate::clients::{CLIENTS, Client, named};
 use crate::faults::{Fault, heal, recover};
 use crate::load::{Load, NODES, Operation, Values};
 use crate::protocol::Method;
-use crate::worker::Worker;
 use crate::workload::{Call, schema};
 
 /// Short timeouts make faults take effect sooner. If a busy machine misses one, that is only another fault.
@@ -36,14 +36,11 @@ pub struct Options {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// Clients to test
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',', default_values = Client::ALL.map(Client::name))]
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = named, default_values = CLIENTS.iter().map(|it| it.name.as_str()))]
     clients: Vec<Client>,
     /// The program of the nodes
     #[arg(long, value_name = "FILE")]
     program: PathBuf,
-    /// The worker for the Rust client
-    #[arg(long, value_name = "FILE")]
-    rust_worker: PathBuf,
     /// The directory of the installed clients, where the files of a failed run are kept too
     #[arg(long, value_name = "DIR")]
     cache: PathBuf,
@@ -52,7 +49,7 @@ pub struct Options {
 /// Runs the test, prints its checks, and returns whether all passed.
 ///
 /// # Errors
-/// Returns an error if the cluster or a worker cannot be started.
+/// Returns an error if the cluster or an adapter cannot be started.
 pub async fn run(options: &Options) -> Result<bool> {
     let seed = options.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
     let mut rng = Rng::with_seed(seed);
@@ -63,16 +60,20 @@ pub async fn run(options: &Options) -> Result<bool> {
     println!("seed {seed}, in {}", root.display());
 
     let (mut cluster, admin) = start_cluster(&options.program, &root).await?;
-    let mut workers = Vec::new();
+    let mut adapters = Vec::new();
     for client in &options.clients {
-        let mut command = client.command(&options.rust_worker, &options.cache);
-        let log = File::create(root.join(format!("{}.log", client.name())))?;
-        workers.push(Worker::spawn(
-            *client,
-            command.args(cluster.addresses()).stderr(log),
+        let mut command = client.command();
+        command
+            .env("SERVER_PROGRAM", &options.program)
+            .env("TMPDIR", &root);
+        let log = File::create(root.join(format!("{}.log", client.name)))?;
+        adapters.push(Adapter::spawn(
+            client,
+            command.stderr(log),
+            cluster.addresses(),
         )?);
     }
-    let (load, mut tasks) = Load::start(workers, &mut rng);
+    let (load, mut tasks) = Load::start(adapters, &mut rng);
     let mut faults = Vec::new();
     let exercised = tokio::select! {
         ended = exercise(&mut cluster, &admin, &load, options.rounds, &mut rng, &mut faults) => ended,
@@ -162,7 +163,7 @@ async fn exercise(
         progress.map_err(|error| {
             format!(
                 "{error} of {}: too few {}",
-                client.name(),
+                client.name,
                 missing().join(", ")
             )
         })?;
@@ -174,7 +175,7 @@ async fn exercise(
 async fn read_final_state(cluster: &mut Cluster, admin: &Admin, load: &Load) -> Result<()> {
     heal(cluster).await?;
     let call = Call {
-        client: Client::Rust,
+        client: named("rust")?,
         method: Method::Deferred,
         steps: load.workload.final_reads(),
         cancel: None,
@@ -213,14 +214,14 @@ fn check_history(checks: &mut Checks, clients: &[Client], operations: &[Operatio
     };
     for client in clients {
         let count =
-            |counts: fn(&&Operation) -> bool| calls_of(*client, operations).filter(counts).count();
+            |counts: fn(&&Operation) -> bool| calls_of(client, operations).filter(counts).count();
         let (ok, failed) = (count(|call| call.is_ok()), count(|call| call.is_failed()));
         let unknown = count(|_| true) - ok - failed;
         let name = format!(
             "{} reports true outcomes ({ok} ok, {failed} failed, {unknown} unknown)",
-            client.name()
+            client.name
         );
-        let anomalies = checker.outcomes(*client);
+        let anomalies = checker.outcomes(client);
         let counts = anomalies
             .iter()
             .map(|(anomaly, calls)| format!("{} × {anomaly}", calls.len()));

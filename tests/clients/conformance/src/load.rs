@@ -1,4 +1,4 @@
-//! The callers, which send random calls to the workers and record the reports in one history.
+//! The callers, which send random calls to the adapters and record the reports in one history.
 
 use std::cell::Cell;
 use std::fmt;
@@ -11,15 +11,15 @@ use ferrolite_workloads::{History, Outcome};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::clients::Client;
+use crate::adapter::Adapter;
+use crate::clients::{Client, Trait};
 use crate::protocol::{self, Report};
-use crate::worker::Worker;
 use crate::workload::{Call, Workload};
 
 /// The number of nodes.
 pub(crate) const NODES: usize = 3;
-/// The longest pause between two calls of a task. It leaves processor time for the nodes.
-const MAX_PAUSE_MS: u64 = 40;
+/// The longest pause between two calls of a task, per caller. It leaves processor time for the nodes.
+const MAX_PAUSE_MS: u64 = 3;
 
 /// The result of each read of a call: numbers, separated by spaces.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(crate) type Operation = ferrolite_workloads::Operation<Call, Values>;
 pub(crate) struct Load {
     pub(crate) history: History<Call, Values>,
     pub(crate) workload: Workload,
-    workers: Vec<Rc<Worker>>,
+    adapters: Vec<Rc<Adapter>>,
     begun: Instant,
     is_stopping: Cell<bool>,
     /// The number of callers that have not stopped.
@@ -47,48 +47,54 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Starts the callers. A task of the returned set ends only if a worker fails.
-    pub(crate) fn start(workers: Vec<Worker>, rng: &mut Rng) -> (Rc<Self>, JoinSet<String>) {
+    /// Starts the callers. A task of the returned set ends only if an adapter fails.
+    pub(crate) fn start(adapters: Vec<Adapter>, rng: &mut Rng) -> (Rc<Self>, JoinSet<String>) {
         let load = Rc::new(Self {
             history: History::default(),
             workload: Workload::default(),
-            workers: workers.into_iter().map(Rc::new).collect(),
+            adapters: adapters.into_iter().map(Rc::new).collect(),
             begun: Instant::now(),
             is_stopping: Cell::new(false),
             callers: Cell::new(0),
         });
         let mut tasks = JoinSet::new();
-        for worker in &load.workers {
-            let client = worker.client;
-            let receiver = Rc::clone(worker);
+        for adapter in &load.adapters {
+            let client = adapter.client;
+            let receiver = Rc::clone(adapter);
             tasks.spawn_local(failure_of(client, async move { receiver.receive().await }));
-            for task in 0..client.tasks() {
-                let number = load.callers.replace(load.callers.get() + 1) as u64;
-                let (load, worker, rng) = (Rc::clone(&load), Rc::clone(worker), rng.fork());
-                let caller = async move { load.call(&worker, number, task % NODES, rng).await };
+            for _ in 0..client.tasks {
+                let number = load.callers.replace(load.callers.get() + 1);
+                let (load, adapter, rng) = (Rc::clone(&load), Rc::clone(adapter), rng.fork());
+                let caller = async move {
+                    load.call(&adapter, number as u64, number % NODES, rng)
+                        .await
+                };
                 tasks.spawn_local(failure_of(client, caller));
             }
         }
         (load, tasks)
     }
 
-    async fn call(&self, worker: &Worker, number: u64, node: usize, mut rng: Rng) -> Result<()> {
+    async fn call(&self, adapter: &Adapter, number: u64, node: usize, mut rng: Rng) -> Result<()> {
         while !self.is_stopping.get() {
-            let call = self.workload.call(worker.client, &mut rng);
+            let call = self.workload.call(adapter.client, &mut rng);
             let invocation = self.history.invoke(number, call.clone(), self.now());
             let Report {
                 outcome,
                 values,
                 error,
                 ..
-            } = worker.call(&call, node).await?;
+            } = adapter.call(&call, number, node).await?;
             let outcome = match outcome {
                 protocol::Outcome::Ok => Outcome::Ok(Values(values)),
                 protocol::Outcome::Failed => Outcome::Failed(error),
-                protocol::Outcome::Unknown => Outcome::Unknown(error),
+                protocol::Outcome::Unknown | protocol::Outcome::Partial => Outcome::Unknown(error),
             };
             self.history.complete(invocation, call, outcome, self.now());
-            sleep(Duration::from_millis(rng.u64(..=MAX_PAUSE_MS))).await;
+            sleep(Duration::from_millis(
+                rng.u64(..=MAX_PAUSE_MS * self.callers.get() as u64),
+            ))
+            .await;
         }
         self.callers.set(self.callers.get() - 1);
         Ok(())
@@ -99,7 +105,7 @@ impl Load {
     }
 
     pub(crate) fn clients(&self) -> Vec<Client> {
-        self.workers.iter().map(|worker| worker.client).collect()
+        self.adapters.iter().map(|adapter| adapter.client).collect()
     }
 
     /// Waits until `count` calls that begin from now on satisfy `counts`.
@@ -128,7 +134,7 @@ impl Load {
         for client in self.clients() {
             let counts = |one: &&Operation| one.request.client == client && counts(one);
             let found = |all: &[Operation]| all.iter().skip(since).filter(counts).count();
-            let what = format!("{what} of {}", client.name());
+            let what = format!("{what} of {}", client.name);
             eventually(&what, async || {
                 Ok((self.history.with(found) >= count).then_some(()))
             })
@@ -140,10 +146,14 @@ impl Load {
     /// Waits until no client can send a request to a killed node a second time. If the node restarted before that, the
     /// client's own retry could apply a write twice.
     pub(crate) async fn wait_for_resends(&self, node: usize) -> Result<()> {
-        for worker in self.workers.iter().filter(|worker| worker.client.resends()) {
-            let sent = worker.pending_on(node);
+        for adapter in self
+            .adapters
+            .iter()
+            .filter(|adapter| adapter.client.has(Trait::Resends))
+        {
+            let sent = adapter.pending_on(node);
             eventually("the reports of requests to a killed node", async || {
-                let is_pending = worker.pending_on(node).iter().any(|id| sent.contains(id));
+                let is_pending = adapter.pending_on(node).iter().any(|id| sent.contains(id));
                 Ok((!is_pending).then_some(()))
             })
             .await?;
@@ -165,6 +175,6 @@ impl Load {
 async fn failure_of(client: Client, work: impl Future<Output = Result<()>>) -> String {
     match work.await {
         Ok(()) => std::future::pending().await,
-        Err(error) => format!("{}: {error}", client.name()),
+        Err(error) => format!("{}: {error}", client.name),
     }
 }

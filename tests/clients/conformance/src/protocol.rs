@@ -1,27 +1,29 @@
-//! The messages between the driver and a worker, one JSON object per line.
+//! The messages between a scenario and an adapter, one JSON object per line.
 //!
-//! A worker's arguments are the addresses of the nodes. It reads [`Request`]s from standard input, runs them
-//! concurrently on the database `default`, writes a [`Report`] for each to standard output, and exits at the end of its
-//! input. It never consults the database to find out what happened.
+//! An adapter reads [`Request`]s from standard input, writes a [`Report`] for each to standard output, and exits at the
+//! end of its input. It makes one call of its client per request, and never consults the database to find out what
+//! happened. What an application does after an error is up to the scenario.
 
 use serde::{Deserialize, Serialize};
 
-/// Statements for a worker to run.
+/// A call of a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// The ID that the report repeats.
-    pub id: u64,
+    /// The connection, which its first request opens. Connections run concurrently, with one request at a time each.
+    pub connection: u64,
+    /// The nodes. A client that accepts only one uses the first.
+    pub servers: Vec<String>,
+    /// The database, which is the same in all requests.
+    pub database: String,
     /// The part of the client's API to use.
     pub method: Method,
     /// The statements.
     pub statements: Vec<Statement>,
-    /// The index of the node to use, for clients that do not find the leader themselves.
-    pub node: usize,
     /// When the caller abandons the call.
     pub cancel: Option<Cancel>,
 }
 
-/// A way to run statements. Each worker supports some of them.
+/// A way to run statements. Each adapter supports some of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Method {
@@ -37,16 +39,36 @@ pub enum Method {
     Sequence,
     /// Statements that the client sends together, as one transaction.
     Batch,
-    /// An interactive transaction that acquires the write lock when it begins.
+    /// Begins a transaction, and acquires the write lock.
     Transaction,
-    /// An interactive transaction that acquires the write lock at its first write.
+    /// Begins a transaction that acquires the write lock at its first write.
     Deferred,
     /// A transaction that the client retries.
     Transact,
     /// One statement on a dedicated session, which later requests reuse.
     SessionStatement,
-    /// An interactive transaction on such a session.
+    /// Begins a transaction on such a session.
     SessionTransaction,
+    /// One statement of the transaction.
+    Step,
+    /// One statement of another task, which uses the same connection or pool during the transaction.
+    Shared,
+    /// Commits the transaction. If the API prevents a second attempt, that reports the first one's error.
+    Commit,
+    /// Ends the transaction after a failure.
+    Rollback,
+    /// Closes the connection.
+    Close,
+}
+
+impl Method {
+    /// Whether it begins an interactive transaction.
+    pub fn begins(self) -> bool {
+        matches!(
+            self,
+            Self::Transaction | Self::Deferred | Self::SessionTransaction
+        )
+    }
 }
 
 /// An SQL statement without parameters.
@@ -58,15 +80,15 @@ pub struct Statement {
     pub kind: Kind,
 }
 
-/// How a worker treats the result of a statement.
+/// How to treat the result of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// The statement returns one text value, which the worker reports.
+    /// The statement returns one text value, which the adapter reports.
     Read,
     /// The statement returns nothing.
     Write,
-    /// The statement violates a constraint. The worker ignores that error and continues its transaction.
+    /// The statement violates a constraint. The caller ignores that error and continues its transaction.
     Ignored,
 }
 
@@ -83,8 +105,8 @@ pub enum Cancel {
 /// What the client reported about a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// The ID of the request.
-    pub id: u64,
+    /// The connection of the request.
+    pub connection: u64,
     /// The outcome.
     pub outcome: Outcome,
     /// If the outcome is `ok`, the result of each read.
@@ -99,10 +121,12 @@ pub struct Report {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// The request was committed.
+    /// The request has succeeded.
     Ok,
     /// The request had no effect, and never will.
     Failed,
     /// The request may take effect at any time, or never.
     Unknown,
+    /// The first statements of a sequence have committed.
+    Partial,
 }

@@ -9,7 +9,7 @@ use std::fmt;
 use fastrand::Rng;
 use ferrolite_workloads::check::bank::Accounts;
 
-use crate::clients::Client;
+use crate::clients::{Client, Trait};
 use crate::protocol::{Cancel, Kind, Method, Statement};
 
 /// The balances are low, so that some transfers fail halfway.
@@ -161,7 +161,7 @@ impl Call {
             .iter()
             .flat_map(|step| step.statements())
             .collect();
-        if self.method == Method::Script && !self.client.wraps_scripts() {
+        if self.method == Method::Script {
             let control = |sql: &str| Statement {
                 sql: sql.to_owned(),
                 kind: Kind::Write,
@@ -177,13 +177,7 @@ impl Call {
 
 impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} {:?} {:?}",
-            self.client.name(),
-            self.method,
-            self.steps
-        )?;
+        write!(f, "{} {:?} {:?}", self.client.name, self.method, self.steps)?;
         match self.cancel {
             Some(cancel) => write!(f, ", cancelled after {cancel:?}"),
             None => Ok(()),
@@ -200,7 +194,7 @@ pub(crate) struct Workload {
 
 impl Workload {
     pub(crate) fn call(&self, client: Client, rng: &mut Rng) -> Call {
-        let method = *rng.choice(client.methods()).unwrap_or(&Method::Statement);
+        let method = *rng.choice(&client.methods).unwrap_or(&Method::Statement);
         let steps = match method {
             Method::FollowerRead => vec![self.read(rng)],
             Method::Statement | Method::Prepared | Method::SessionStatement => {
@@ -216,7 +210,7 @@ impl Workload {
             _ => self.transaction(client, method, rng),
         };
         let cancel = match rng.u8(..4) {
-            _ if !client.cancels() => None,
+            _ if !client.has(Trait::Cancels) => None,
             0 => Some(Cancel::Waits(rng.u32(1..=8))),
             1 => {
                 let scale = 1 << rng.u32(..8);
@@ -243,10 +237,12 @@ impl Workload {
         let mut steps = match rng.u8(..3) {
             0 => vec![self.transfer(rng)],
             _ => (0..rng.usize(1..=MAX_STEPS))
-                .map(|_| match is_script || rng.bool() {
-                    true => Step::Append(self.append(rng)),
-                    false => Step::Read { key: self.key(rng) },
-                })
+                .map(
+                    |_| match is_script || client.protocol == "rqlite" || rng.bool() {
+                        true => Step::Append(self.append(rng)),
+                        false => Step::Read { key: self.key(rng) },
+                    },
+                )
                 .collect(),
         };
         let is_interactive = !is_script && method != Method::Batch;
@@ -254,8 +250,10 @@ impl Workload {
             0 => Some(Step::Violation),
             1 => Some(Step::DeferredViolation),
             2 if is_interactive => Some(Step::IgnoredViolation),
-            3 if is_interactive && client.tracks_transactions() => Some(Step::IgnoredRollback),
-            3 if is_script && client.tracks_transactions() => Some(Step::NoCommit),
+            3 if is_interactive && client.has(Trait::TracksTransactions) => {
+                Some(Step::IgnoredRollback)
+            }
+            3 if is_script && client.has(Trait::TracksTransactions) => Some(Step::NoCommit),
             _ => None,
         };
         if let Some(mistake) = mistake {

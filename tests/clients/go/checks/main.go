@@ -43,12 +43,7 @@ func main() {
 	servers := flag.String("servers", "", "addresses of the three servers, with commas")
 	cluster := flag.String("cluster", "", "the program that starts and stops servers")
 	oracle := flag.Bool("oracle", false, "the servers are dqlite's")
-	isAdapter := flag.Bool("adapter", false, "run the jobs of conformance/matrix.py")
 	flag.Parse()
-	if *isAdapter {
-		adapter()
-		return
-	}
 	s := &suite{servers: strings.Split(*servers, ","), cluster: *cluster, oracle: *oracle}
 
 	d, err := driver.New(s.store(), driver.WithLogFunc(quiet))

@@ -8,6 +8,7 @@ use fastrand::Rng;
 use ferrolite_workloads::{FINISH, History};
 
 use super::*;
+use crate::clients::{CLIENTS, named};
 use crate::load::Values;
 use crate::workload::{Call, Workload};
 
@@ -46,7 +47,7 @@ fn unknown() -> Report {
 
 fn call(method: Method, steps: &[Step]) -> Call {
     Call {
-        client: Client::GoDqlite,
+        client: named("go-dqlite").unwrap(),
         method,
         steps: steps.to_vec(),
         cancel: None,
@@ -87,11 +88,14 @@ fn check(groups: &[&[(Call, Report)]], last: [&str; 3]) -> Findings {
     history.with(|operations| {
         let checker = Checker::new(operations).unwrap();
         assert!(
-            checker.outcomes(Client::Rust).is_empty(),
+            checker.outcomes(named("rust").unwrap()).is_empty(),
             "another client is blamed"
         );
         Findings {
-            outcomes: checker.outcomes(Client::GoDqlite).into_keys().collect(),
+            outcomes: checker
+                .outcomes(named("go-dqlite").unwrap())
+                .into_keys()
+                .collect(),
             lists: checker.lists().err().map(|violation| violation.anomaly),
             balances: checker.balances().err().map(|violation| violation.anomaly),
         }
@@ -254,7 +258,7 @@ fn a_history_needs_a_final_read() {
 
 #[test]
 fn progress_requires_acknowledged_calls_of_every_kind() {
-    for client in Client::ALL {
+    for client in CLIENTS.iter() {
         let missing = |report: &dyn Fn(&Call) -> Report| {
             let (history, workload, mut rng) =
                 (History::default(), Workload::default(), Rng::with_seed(1));
@@ -275,6 +279,6 @@ fn progress_requires_acknowledged_calls_of_every_kind() {
             _ => usual(call),
         };
         assert!(missing(&without_statements).contains(&"Statement".to_owned()));
-        assert!(missing(&|_| unknown()).len() > client.methods().len());
+        assert!(missing(&|_| unknown()).len() > client.methods.len());
     }
 }
