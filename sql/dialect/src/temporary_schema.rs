@@ -448,6 +448,14 @@ fn lost(name: &str) -> LimboError {
     LimboError::Corrupt(format!("cannot read the temporary object {name}"))
 }
 
+/// Whether a statement stores a number in the header of the temporary database.
+fn writes_header(stmt: &Stmt) -> bool {
+    let is = |name: &Name, text: &str| name.as_str().eq_ignore_ascii_case(text);
+    matches!(stmt, Stmt::Pragma { name, body: Some(_) }
+        if name.namespace.as_ref().is_some_and(|it| is(it, "temp"))
+            && crate::pragma::catalog::IN_HEADER.iter().any(|it| is(&name.name, it)))
+}
+
 /// Updates the copy before `stmt` is compiled.
 pub(crate) fn refresh_copy(
     temporary: &Temporary,
@@ -455,7 +463,7 @@ pub(crate) fn refresh_copy(
     stmt: &Stmt,
 ) -> Result {
     if !temporary.is_used.load(Ordering::Relaxed) {
-        if creates(stmt) {
+        if creates(stmt) || writes_header(stmt) {
             ferrolite_sql_runtime::engine::temporary_encryption::enable(connection)?;
             temporary.is_used.store(true, Ordering::Relaxed);
         }

@@ -166,7 +166,7 @@ const SESSION_PRAGMAS: &[&str] = &[
 ];
 
 /// Numbers that an application stores in the database header.
-const IN_HEADER: [&str; 2] = ["application_id", "user_version"];
+pub(crate) const IN_HEADER: [&str; 2] = ["application_id", "user_version"];
 
 /// A PRAGMA that the engine does not know, so it returns nothing and has no effect.
 pub const NOTHING: &str = "PRAGMA silence";

@@ -119,7 +119,11 @@ async fn use_every_feature(options: &[&str]) -> BTreeSet<String> {
         "ATTACH ':memory:' AS private; CREATE TABLE private.p AS {0}; CREATE TEMP TABLE scratch AS {0}",
         marked(500)
     );
+    let version = "PRAGMA temp.user_version";
+    let assignment = format!("{version} = 5");
+    session.execute(&assignment, ()).await.unwrap();
     session.execute(&private, ()).await.unwrap();
+    assert_eq!(session.query_one::<i64>(version, ()).await.unwrap(), 5);
     let both = "SELECT count(*) FROM (SELECT body FROM p UNION ALL SELECT body FROM scratch) WHERE body LIKE '%Bf'";
     assert_eq!(session.query_one::<i64>(both, ()).await.unwrap(), 1000);
     let mut large = client.transaction().await.unwrap();
