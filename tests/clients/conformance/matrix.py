@@ -16,7 +16,18 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-from applications import DESCRIPTIONS, Client, Failure, ignored_errors, repeated_commit, retried, script, shared_connection, statement, transaction
+from applications import (
+    DESCRIPTIONS,
+    Client,
+    Failure,
+    ignored_errors,
+    repeated_commit,
+    retried,
+    script,
+    shared_connection,
+    statement,
+    transaction,
+)
 from nodes import STANDBY, VOTERS, Nodes, wait_for
 
 # What a client reports.
