@@ -61,7 +61,7 @@ impl FerroliteConnection {
     }
 
     async fn compile(&mut self, step: &Step) -> Result<Vec<run::Column>> {
-        self.undo_savepoint().await?;
+        self.undo_savepoint().await.map_err(convert)?;
         let columns = self.driver.describe(step.sql.text()).await;
         columns.map_err(convert)
     }
