@@ -59,7 +59,7 @@ def test_sqlalchemy_on_a_node_and_in_a_directory(node, tmp_path, monkeypatch):
         engine.dispose()
 
 
-def test_django_reports_an_unknown_outcome_and_retries_the_rest(proxy):
+def test_django_retries_a_lost_transaction_and_resolves_a_lost_commit(proxy):
     code = """
         from django.conf import settings
         settings.configure(DATABASES={"default": {"ENGINE": "ferrolite.django", "NAME": sys.argv[1]}})
@@ -77,7 +77,7 @@ def test_django_reports_an_unknown_outcome_and_retries_the_rest(proxy):
             print(connection.cursor().execute("SELECT count(*) FROM t").fetchone()[0], flush=True)
     """
     with started(python(code, proxy.url)) as site:
-        for marker, expected in [("INSERT", "1\n"), ("COMMIT", "unknown 2\n")]:
+        for marker, expected in [("INSERT", "1\n"), ("COMMIT", "2\n")]:
             proxy.lose_response_to(marker)
             print(file=site.stdin, flush=True)
             assert (site.stdout.readline(), proxy.marker) == (expected, None)

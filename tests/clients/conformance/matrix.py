@@ -53,15 +53,15 @@ class Run:
         self.nodes, self.clients, self.sql = nodes, clients, sql
         self.leader = nodes.leader()
         self.followers = [node for node in VOTERS if node != self.leader]
-        self.applications = {client: self.connected(client, application) for client in clients}
+        list(THREADS.map(self.connect, clients))
+        self.applications = {client: application(client, sql) for client in clients}
         self.reports, self.running = {}, []
 
-    def connected(self, client, application):
+    def connect(self, client):
         first = self.leader if client.protocol == "dqlite" else STANDBY
         client.servers = [self.nodes.addresses[node] for node in (first, *self.followers)]
         # A pool may hold a connection to an earlier leader.
         assert any(client.succeeds("statement", "SELECT '' || count(*) FROM t") for _ in range(3)), f"{client.name} cannot read"
-        return (yield from application(client, self.sql))
 
     def advance(self, client):
         try:

@@ -51,7 +51,7 @@ pub enum Owner {
     Handle,
     /// A transaction that may be retried. Any transient failure loses it, however its caller treats the error.
     Retry,
-    /// The statements of a [`Driver`](crate::driver::Driver). As in SQLite, OR ROLLBACK ends a transaction.
+    /// The statements of a [`Driver`](crate::driver::Driver). As in SQLite, OR ROLLBACK ends a transaction, unless that is protected.
     Driver,
     /// The statements of the shell. As in SQLite's, a transaction ends when the server ends it.
     Shell,
@@ -97,6 +97,8 @@ struct Transaction {
     /// A statement other than its first has reached the server.
     is_used: bool,
     has_written: bool,
+    /// Only its caller can end it, whatever the owner.
+    is_protected: bool,
     /// Its commit has been sent, and the response has not been examined.
     is_committing: bool,
     loss: Option<Loss>,
@@ -153,6 +155,11 @@ impl Contract {
     /// Whether the caller has a transaction to end. This includes one that was lost.
     pub fn in_transaction(&self) -> bool {
         self.transaction.nesting.is_open()
+    }
+
+    /// Makes OR ROLLBACK lose the open transaction instead of ending it.
+    pub(crate) fn protect_transaction(&mut self) {
+        self.transaction.is_protected = self.in_transaction();
     }
 
     /// Returns the error of a transaction that was lost.
@@ -350,7 +357,9 @@ impl Contract {
                 self.fail_commit();
             }
             Owner::Unchecked | Owner::Shell if is_idle => self.end(),
-            Owner::Driver if is_idle && error.is_constraint() => self.end(),
+            Owner::Driver if is_idle && error.is_constraint() && !self.transaction.is_protected => {
+                self.end()
+            }
             _ if is_idle && ends => self.end(),
             Owner::Sql | Owner::Handle
                 if was_sent && course.opens && sql.effect == Effect::Script =>

@@ -94,6 +94,12 @@ impl Driver {
         self.contract.in_transaction()
     }
 
+    /// For a transaction that the application holds as an object: if OR ROLLBACK ends it, its later statements fail instead of
+    /// running in autocommit mode.
+    pub fn protect_transaction(&mut self) {
+        self.contract.protect_transaction();
+    }
+
     /// Whether COMMIT would fail because of a transaction that has ended. ROLLBACK then succeeds, and clears that.
     pub fn has_failed_commit(&self) -> bool {
         self.contract.has_failed_commit()

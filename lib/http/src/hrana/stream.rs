@@ -17,6 +17,7 @@ use super::validation::{MAX_STORED_SQL, MAX_STORED_SQL_BYTES, Validator};
 use super::{batch, retraction};
 use crate::access::AccessLevel;
 use crate::body::Output;
+use crate::execution::control;
 use crate::execution::cursor::StatementCursor;
 use crate::execution::discard_rows::DiscardRows;
 use crate::execution::named_parameters::Arguments;
@@ -49,6 +50,8 @@ pub(crate) struct Stream<S> {
     pub(super) left: Loss,
     /// A failure has rolled back the transaction, for which the client's next statements may be meant.
     is_aborted: bool,
+    /// The last statement was a commit with such a failure.
+    has_failed_commit: bool,
     /// This stream replaces an expired one that had written.
     pub(super) has_lost_counts: bool,
     /// The open transaction was begun with `BEGIN READONLY`.
@@ -71,6 +74,7 @@ impl<S: Session> Stream<S> {
             is_socket: false,
             left: Loss::Nothing,
             is_aborted: false,
+            has_failed_commit: false,
             has_lost_counts: false,
             only_reads: false,
             script: ScriptProgress::new(false),
@@ -169,6 +173,11 @@ impl<S: Session> Stream<S> {
             let message = "last_insert_rowid(), changes() and total_changes() are unavailable: the stream that made the writes has expired";
             return Err(StreamError::new("STREAM_EXPIRED", message).into());
         }
+        // Clients report the error of this ROLLBACK instead of the commit's, which may be an unknown outcome.
+        if std::mem::take(&mut self.has_failed_commit) && baton::rolls_back(text) {
+            // If this fails, so does the ROLLBACK.
+            Box::pin(control(&mut self.session, "BEGIN")).await.ok();
+        }
         let was_in_transaction = self.session.in_transaction();
         if !was_in_transaction {
             let begin = baton::without_readonly(&sql, at);
@@ -187,6 +196,7 @@ impl<S: Session> Stream<S> {
                     || !self.session.in_transaction() && Effect::of_first(text) != Effect::Reads;
                 let was_aborted =
                     was_in_transaction && ran.is_err() && !self.session.in_transaction();
+                self.has_failed_commit = was_aborted && baton::is_control(text);
                 self.is_aborted = was_aborted || self.is_aborted && !baton::is_control(text);
                 self.left = self.left.max(Loss::after(text));
                 let done = ran?;

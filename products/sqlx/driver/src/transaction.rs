@@ -96,6 +96,7 @@ impl TransactionManager for FerroliteTransactionManager {
         }
         let statement = statement.unwrap_or("BEGIN".into_sql_str());
         connection.execute(statement).await?;
+        connection.driver.protect_transaction();
         match connection.driver.in_transaction() {
             true => Ok(()),
             false => Err(Error::BeginFailed),

@@ -131,7 +131,7 @@ const describe = (error) => (error ? `${error.code ?? ""} ${error.message ?? err
 function classify(error) {
   if (error.includes("partly applied")) return "partial";
   if (/leadership lost|unknown/.test(error)) return "unknown";
-  return /SQLITE_|SQL_|NOT_LEADER|LEADER_CHANGED|STREAM_EXPIRED|TRANSACTION_CLOSED/.test(error) ? "failed" : "unknown";
+  return /SQLITE_|SQL_|NOT_LEADER|LEADER_CHANGED|not retried on another node|STREAM_EXPIRED|TRANSACTION_CLOSED/.test(error) ? "failed" : "unknown";
 }
 
 async function serve(request) {

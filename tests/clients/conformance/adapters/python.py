@@ -65,7 +65,7 @@ class Adapter:
         if re.search("leadership lost|unknown|may or may not|AmbiguousCommitError", text):
             return "unknown"
         no_effect = ('SQLITE_|STREAM_EXPIRED|NOT_LEADER|LEADER_CHANGED|not leader|rolled back|constraint failed|database is locked|'
-                     'too large|infinite|one statement at a time|{"error"')
+                     'not retried on another node|too large|infinite|one statement at a time|{"error"')
         return "failed" if re.search(no_effect, text) else "unknown"
 
 
@@ -97,8 +97,14 @@ class LibsqlPython(Adapter):
 
         return libsql.connect(f"http://{self.path}/", isolation_level=None)
 
+    def commit(self):
+        # As in sqlite3, commit() sends nothing once a failure has ended the transaction.
+        if not self.db.in_transaction:
+            raise RuntimeError("the transaction was rolled back")
+        self.db.commit()
 
-class ReplicaPython(Adapter):
+
+class ReplicaPython(LibsqlPython):
     def connect(self):
         import libsql
 
@@ -145,7 +151,8 @@ class SqlalchemyDqlite(Blocks):
 
     def step(self, sql):
         result = self.db.exec_driver_sql(sql)
-        return result.returns_rows and result.all()
+        # libSQL's driver claims that every statement returns rows.
+        return result.all() if re.search("^SELECT|RETURNING", sql) else []
 
     def statement(self, sql):
         with self.atomic():
