@@ -298,6 +298,22 @@ async fn transactions_that_are_gone() {
     drop(node);
 }
 
+/// A client that rolls back after a failed commit would report only the second error.
+#[tokio::test]
+async fn a_rollback_succeeds_after_a_failed_commit() {
+    let (node, mut client) = leading().await;
+    let full = Outcome {
+        failure: Some((ErrorCode::FULL, "transaction too large")),
+        rolls_back: true,
+        ..Outcome::default()
+    };
+    node.on("COMMIT", full);
+    let requests = ["BEGIN", "COMMIT", "ROLLBACK", "ROLLBACK"].map(execute);
+    let answer = pipeline(&mut client, None, json!(requests)).await;
+    let kinds = [0, 1, 2, 3].map(|nth| &answer["results"][nth]["type"]);
+    assert_eq!(kinds, ["ok", "error", "ok", "error"]);
+}
+
 /// A `BEGIN READONLY` transaction cannot write. Later transactions can.
 #[tokio::test]
 async fn transactions_that_only_read() {

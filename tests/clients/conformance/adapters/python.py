@@ -18,6 +18,12 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 
+def describe(error):
+    """Includes the error during whose handling this one was raised, as a traceback does."""
+    earlier = error.__context__
+    return f"{type(error).__name__} {error} {describe(earlier) if earlier else ''}"
+
+
 class Adapter:
     """A DB-API connection in autocommit mode, unless a subclass says otherwise. `step` returns rows."""
 
@@ -59,10 +65,10 @@ class Adapter:
     @staticmethod
     def classify(error):
         """Returns what the documentation promises for an error."""
-        text = f"{type(error).__name__} {error}"
+        text = describe(error)
         if "partly applied" in text:
             return "partial"
-        if re.search("leadership lost|unknown|may or may not|AmbiguousCommitError", text):
+        if re.search("leadership lost|unknown|may or may not|AmbiguousCommitError|TimeoutError", text):
             return "unknown"
         no_effect = ('SQLITE_|STREAM_EXPIRED|NOT_LEADER|LEADER_CHANGED|not leader|rolled back|constraint failed|database is locked|'
                      'not retried on another node|too large|infinite|one statement at a time|{"error"')
@@ -198,7 +204,12 @@ class Pyrqlite(Adapter):
     def follower_read(self, sql):
         return self.db.cursor().execute(sql, consistency="linearizable").fetchall()
 
-    batch = sequence = Adapter.step
+    def step(self, sql):
+        cursor = self.db.cursor().execute(sql)
+        # After an UPDATE, fetchall() never returns.
+        return cursor.fetchall() if sql.startswith("SELECT") else []
+
+    batch = sequence = step
 
 
 class Task:
@@ -372,7 +383,7 @@ def serve(adapter, request):
         report = {"outcome": "ok", "values": call(adapter, request)}
     except BaseException as error:  # noqa: BLE001  # A panic of a native module is a report too.
         is_cancelled = request["cancel"] and isinstance(error, TimeoutError)
-        report = {"outcome": adapter.classify(error), "error": "cancelled" if is_cancelled else f"{type(error).__name__} {error}"}
+        report = {"outcome": adapter.classify(error), "error": "cancelled" if is_cancelled else describe(error)}
     with output:
         print(json.dumps({"connection": request["connection"], **report}), flush=True)
 

@@ -43,6 +43,8 @@ pub(super) struct Session {
     has_lost_counts: bool,
     /// State was lost that cannot be restored, and that has not been reported yet.
     has_lost_state: bool,
+    /// The error of the last request, if that was a commit and has ended the transaction.
+    failed_commit: Option<StreamError>,
 }
 
 /// The effect of the last statement in a request that opens or closes a transaction.
@@ -52,6 +54,12 @@ fn transaction_effect(request: &Request) -> Option<TransactionEffect> {
     effects
         .filter(|effect| *effect != TransactionEffect::None)
         .last()
+}
+
+fn is_commit(request: &Request) -> bool {
+    transaction_effect(request) == Some(TransactionEffect::Closes)
+        && matches!(request, Request::Execute { .. })
+        && !request.statements().any(baton::rolls_back)
 }
 
 fn expired(loss: &str) -> StreamError {
@@ -71,6 +79,7 @@ impl Session {
             settings: Settings::default(),
             has_lost_counts: false,
             has_lost_state: false,
+            failed_commit: None,
         }
     }
 
@@ -93,8 +102,22 @@ impl Session {
         self.login = login;
     }
 
-    /// Runs a request. If the session has expired, the request had no effect and runs in a new one.
+    /// Runs a request. A repeated commit gets the first one's error, because "no transaction" would deny an unknown outcome.
     pub(super) async fn run(&mut self, payload: &Payload) -> Result<Reply, StreamError> {
+        let (is_commit, was_open) = (is_commit(&payload.request), self.in_transaction());
+        if is_commit && let Some(error) = &self.failed_commit {
+            return Err(error.clone());
+        }
+        let result = self.send(payload).await;
+        if !matches!(payload.request, Request::GetAutocommit) {
+            let has_ended = is_commit && was_open && !self.in_transaction();
+            self.failed_commit = result.as_ref().err().filter(|_| has_ended).cloned();
+        }
+        result
+    }
+
+    /// If the session has expired, the request had no effect and runs in a new one.
+    async fn send(&mut self, payload: &Payload) -> Result<Reply, StreamError> {
         let mut may_retry = true;
         loop {
             if self.transaction == Transaction::Lost
@@ -142,6 +165,7 @@ impl Session {
         &mut self,
         payload: &Payload,
     ) -> Result<Download, StreamError> {
+        self.failed_commit = None;
         if self.loss() >= Loss::Settings {
             // Detects an expiry, which `prepare` then handles.
             self.refresh().await;

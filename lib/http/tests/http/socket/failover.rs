@@ -89,3 +89,18 @@ async fn pipelined_writes_do_not_run_without_their_begin() {
         "STREAM_EXPIRED"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_commit_stays_unknown() {
+    let (_, follower) = pair();
+    let mut socket = Socket::of(&server(&follower)).await;
+    socket.run("BEGIN").await;
+    socket.run("INSERT").await;
+    follower.silence_connections();
+    for _ in 0..2 {
+        assert_eq!(socket.error(execute(1, "COMMIT")).await, "LEADER_LOST");
+    }
+    socket.run("ROLLBACK").await;
+    socket.run("BEGIN").await;
+    socket.run("COMMIT").await;
+}
