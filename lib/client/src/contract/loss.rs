@@ -47,7 +47,7 @@ impl Loss {
         }
     }
 
-    /// Whether the caller is told to roll back. After the others, it checks what is stored and goes on.
+    /// Whether the caller must roll back. After the other losses, it checks what is stored and continues.
     pub(super) fn needs_rollback(&self) -> bool {
         !matches!(self, Self::Cancelled | Self::Unknown)
     }
