@@ -297,8 +297,12 @@ impl Connection {
 
     /// Probes an idle connection, so that a dead one is detected before it gives a write an unknown outcome.
     pub(crate) async fn is_alive(&mut self, limit: Duration) -> bool {
-        self.liveness.idle_time() < PROBE_AFTER_IDLE
-            || matches!(timeout(limit, self.call(&Request::Leader)).await, Ok(Ok(_)))
+        if self.liveness.idle_time() < PROBE_AFTER_IDLE {
+            return true;
+        }
+        // Boxed, because every write copies this future.
+        let probe = Box::pin(timeout(limit, self.call(&Request::Leader)));
+        matches!(probe.await, Ok(Ok(_)))
     }
 
     /// Whether the connection was closed because the server did not respond in time.

@@ -39,14 +39,12 @@ pub struct Ticket {
 }
 
 fn put_header(words: u32, out: &mut BytesMut) {
-    out.put_slice(
-        &Header {
-            words,
-            kind: MESSAGE_TYPE,
-            schema: 0,
-        }
-        .encode(),
-    );
+    let header = Header {
+        words,
+        kind: MESSAGE_TYPE,
+        schema: 0,
+    };
+    out.put_slice(&header.encode());
 }
 
 impl Horizon {
@@ -192,11 +190,14 @@ impl Item<'_> {
     /// Appends the item, unless the transcript would then exceed `max_bytes`.
     pub fn append(&self, transcript: &mut Vec<u8>, max_bytes: usize) -> bool {
         let size = postcard::serialize_with_flavor(self, postcard::ser_flavors::Size::default());
-        let fits = size.is_ok_and(|size: usize| transcript.len() + size <= max_bytes);
-        if fits {
+        let size = size
+            .ok()
+            .filter(|it: &usize| transcript.len() + it <= max_bytes);
+        if let Some(size) = size {
+            transcript.reserve(size);
             append(self, transcript);
         }
-        fits
+        size.is_some()
     }
 }
 
@@ -230,7 +231,9 @@ pub fn put_receipt(token: u128, transcript: &[u8], receipts: &mut Vec<u8>) {
     if receipts.is_empty() {
         receipts.push(RECEIPTS_VERSION);
     }
-    append(&(token.to_le_bytes(), transcript), receipts);
+    receipts.extend_from_slice(&token.to_le_bytes());
+    append(&transcript.len(), receipts);
+    receipts.extend_from_slice(transcript);
 }
 
 /// Returns what the receipts of one transaction say about a token.

@@ -20,7 +20,8 @@ use bytes::{Buf, BytesMut};
 use ferrolite_memory::{Account, Turn};
 use ferrolite_socket::Transport;
 use ferrolite_sql::BorrowedThread;
-use ferrolite_wire::{ErrorCode, Header, Progress, Request, outcome, take_message};
+use ferrolite_wire::outcome::{self, Ticket};
+use ferrolite_wire::{ErrorCode, Header, Progress, Request, take_message};
 
 use super::heartbeats::Heartbeats;
 use super::request_memory::{Arriving, Message};
@@ -65,6 +66,8 @@ pub(super) struct Inbox {
     /// The queued requests may be waiting for this client, so its own do not queue.
     pub(super) blocks_others: bool,
     pub(super) wants_horizons: bool,
+    /// The ticket of the next message.
+    ticket: Option<Ticket>,
     account: Account,
     limit_bytes: u64,
     is_admitted: bool,
@@ -92,6 +95,7 @@ impl Inbox {
             turn: None,
             blocks_others: false,
             wants_horizons: false,
+            ticket: None,
             account,
             limit_bytes,
             is_admitted: false,
@@ -178,9 +182,17 @@ impl Inbox {
     async fn read(&mut self, is_ahead: bool) -> Result<(), Failure> {
         loop {
             let reserve_bytes = match self.frame(is_ahead)? {
-                Framed::Whole(received) => {
-                    if matches!(&received, Ok(it) if it.header.kind == Request::INTERRUPT) {
-                        self.interrupts.request();
+                Framed::Whole(Ok(it)) if let Some(ticket) = Ticket::decode(it.header, &it.body) => {
+                    self.ticket = Some(ticket);
+                    continue;
+                }
+                Framed::Whole(mut received) => {
+                    let ticket = self.ticket.take();
+                    if let Ok(message) = &mut received {
+                        message.ticket = ticket;
+                        if message.header.kind == Request::INTERRUPT {
+                            self.interrupts.request();
+                        }
                     }
                     self.waiting.push_back(received);
                     return Ok(());
@@ -246,6 +258,7 @@ impl Inbox {
                 header,
                 body,
                 charge: None,
+                ticket: None,
             })),
             Ok(Progress::Partial { reserve_bytes }) => Framed::Partial(reserve_bytes),
             Err(error) => {

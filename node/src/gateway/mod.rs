@@ -138,12 +138,6 @@ async fn serve_connection(
         is_idle: true,
     };
     while let Some(message) = connection.next_authorized(&mut inbox, &mut watch).await {
-        if let Ok(message) = &message
-            && let Some(ticket) = Ticket::decode(message.header, &message.body)
-        {
-            connection.ticket = Some(ticket);
-            continue;
-        }
         let Some(_running) = context.shutdown.admit() else {
             break;
         };
@@ -218,7 +212,7 @@ struct Connection {
     reports_state: bool,
     /// The last one that was sent, if the client has requested them.
     horizon: Option<Horizon>,
-    /// The ticket of the next or current request.
+    /// The ticket of the current request.
     ticket: Option<Ticket>,
     /// The current request is a script of which a statement may have committed.
     has_committed: bool,
@@ -281,6 +275,7 @@ impl Connection {
     async fn answer(&mut self, message: Received, watch: &mut Watch) -> Result<(), String> {
         self.out.begin();
         self.has_committed = false;
+        self.ticket = message.as_ref().ok().and_then(|it| it.ticket);
         let is_interrupt = matches!(&message, Ok(it) if it.header.kind == Request::INTERRUPT);
         let (request, charge) = match message.and_then(Message::decode) {
             Ok((request, charge)) => (Ok(request), charge),

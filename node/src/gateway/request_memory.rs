@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use ferrolite_memory::{Account, Charge, Exhausted, Purpose, Turn};
+use ferrolite_wire::outcome::Ticket;
 use ferrolite_wire::{ErrorCode, Header, Request, Value, decode_request, decoded_request_bytes};
 use tokio::time::Instant;
 
@@ -31,6 +32,8 @@ pub(super) struct Message {
     pub(super) body: Bytes,
     /// `None` for a small message.
     pub(super) charge: Option<Held>,
+    /// The ticket that preceded it.
+    pub(super) ticket: Option<Ticket>,
 }
 
 /// What a large request holds until it has been executed.
@@ -154,6 +157,7 @@ impl Arriving {
             header: self.header,
             body: body.into(),
             charge: Some((charge, turn)),
+            ticket: None,
         })
     }
 }
