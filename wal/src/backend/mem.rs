@@ -85,7 +85,7 @@ impl BackendFile for MemFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.bytes.lock().resize(memory_len(len)?, 0);
+        resize(&mut self.bytes.lock(), memory_len(len)?);
         Ok(())
     }
 
@@ -98,6 +98,12 @@ impl BackendFile for MemFile {
 pub(super) fn memory_len(len: u64) -> io::Result<usize> {
     usize::try_from(len)
         .map_err(|_| io::Error::new(io::ErrorKind::FileTooLarge, "file too large for memory"))
+}
+
+/// Truncates `bytes`, or extends it with zeros. In a test build, `Vec::resize` would write them one by one.
+pub(super) fn resize(bytes: &mut Vec<u8>, len: usize) {
+    bytes.truncate(len);
+    bytes.extend_from_slice(&vec![0; len - bytes.len()]);
 }
 
 /// Copies as much of `bytes` from `offset` as fits into `buf`. Returns the number of bytes copied.
@@ -115,7 +121,7 @@ pub(super) fn read_from(bytes: &[u8], offset: u64, buf: &mut [u8]) -> usize {
 pub(super) fn write_into(bytes: &mut Vec<u8>, offset: u64, buf: &[u8]) -> io::Result<()> {
     let end = memory_len(offset.saturating_add(buf.len() as u64))?;
     if bytes.len() < end {
-        bytes.resize(end, 0);
+        resize(bytes, end);
     }
     if let Some(target) = bytes.get_mut(end - buf.len()..end) {
         target.copy_from_slice(buf);

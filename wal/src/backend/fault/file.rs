@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::super::BackendFile;
-use super::super::mem::{memory_len, read_from, write_into};
+use super::super::mem::{memory_len, read_from, resize, write_into};
 use super::{Change, FaultKind, Inode, Operation, Shared, stopped, unreadable};
 
 #[derive(Debug)]
@@ -103,7 +103,7 @@ impl BackendFile for FaultFile {
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.run(Operation::SetLen, |file, _, free_bytes| {
             check_capacity(file, len, free_bytes)?;
-            Arc::make_mut(&mut file.visible).resize(memory_len(len)?, 0);
+            resize(Arc::make_mut(&mut file.visible), memory_len(len)?);
             file.unsynced.push(Change::SetLen(len));
             Ok(())
         })
@@ -125,7 +125,7 @@ impl BackendFile for FaultFile {
                             write_into(Arc::make_mut(&mut file.durable), offset, &bytes)?
                         }
                         Change::SetLen(len) => {
-                            Arc::make_mut(&mut file.durable).resize(memory_len(len)?, 0);
+                            resize(Arc::make_mut(&mut file.durable), memory_len(len)?);
                         }
                     }
                 }
