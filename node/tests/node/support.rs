@@ -6,6 +6,11 @@ use std::time::Duration;
 use ferrolite_client::{Client, params};
 use ferrolite_node::{Error, Node, NodeBuilder};
 
+/// Returns `full` if `FERROLITE_FULL_TESTS` is set, as in CI.
+pub fn repetitions<T>(quick: T, full: T) -> T {
+    std::env::var_os("FERROLITE_FULL_TESTS").map_or(quick, |_| full)
+}
+
 /// Polls `look` until it returns a value.
 pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
     for _ in 0..6000 {

@@ -9,7 +9,7 @@ use ferrolite_sql::Rewriter;
 use ferrolite_workloads::grammar::Typed;
 
 use crate::recorded_cases::{answer, case_files, read_cases};
-use crate::support::open;
+use crate::support::{open, repetitions};
 
 /// A statement, and whether the order of its rows is compared.
 type Script = [(String, bool)];
@@ -76,12 +76,11 @@ fn check(scripts: impl Iterator<Item = (String, Vec<(String, bool)>)>) {
 #[test]
 fn recorded_cases() {
     let files = case_files();
-    let every = std::env::var_os("FERROLITE_FULL_TESTS").map_or(8, |_| 1);
     check(
         files
             .iter()
             .flat_map(|file| read_cases(file))
-            .step_by(every)
+            .step_by(repetitions(8, 1))
             .map(|case| {
                 let statements = case
                     .statements
@@ -109,7 +108,7 @@ fn is_explain(statement: &serde_json::Value) -> bool {
 
 #[test]
 fn generated_statements() {
-    check((0..8).map(|seed| {
+    check((0..repetitions(4, 8)).map(|seed| {
         let mut generator = Typed::rich(Rng::with_seed(seed));
         let statements = (0..40).flat_map(|_| generator.next_step().statements);
         // Parameters remain NULL.

@@ -12,7 +12,7 @@ use ferrolite_sql::{
 };
 use serde_json::{Value, json};
 
-use crate::support::{open, run};
+use crate::support::{open, repetitions, run};
 
 /// The number of cases that have no recorded answers: those with an `only where` condition that the recording SQLite does not meet, and
 /// those marked `not recorded`.
@@ -207,7 +207,8 @@ fn check_case(case: &Case, form: &str, prelude: &[&str]) -> Option<String> {
     (!passes).then(|| format!("[{}]{report}", case.header["case"]))
 }
 
-fn check_form(form: &str, prelude: &[&str]) {
+/// Runs one in `every` cases.
+fn check_form(form: &str, prelude: &[&str], every: usize) {
     let (skipped, cases): (Vec<Case>, Vec<Case>) = case_files()
         .iter()
         .flat_map(|file| read_cases(file))
@@ -215,6 +216,7 @@ fn check_form(form: &str, prelude: &[&str]) {
     for Case { header, .. } in &skipped {
         println!("skipped {}: {}", header["case"], header["skipped"]);
     }
+    let cases: Vec<Case> = cases.into_iter().step_by(every).collect();
     let failures: Vec<String> = cases
         .iter()
         .filter_map(|case| check_case(case, form, prelude))
@@ -231,12 +233,16 @@ fn check_form(form: &str, prelude: &[&str]) {
 
 #[test]
 fn plain() {
-    check_form("plain", &[]);
+    check_form("plain", &[], 1);
 }
 
 #[test]
 fn unoptimized() {
-    check_form("unoptimized", &["PRAGMA ferrolite_optimizer = OFF"]);
+    check_form(
+        "unoptimized",
+        &["PRAGMA ferrolite_optimizer = OFF"],
+        repetitions(8, 1),
+    );
 }
 
 /// `count()` as an application would define it.

@@ -7,6 +7,11 @@ use ferrolite_pager::PageFile;
 use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
 use ferrolite_wal::view::{NoPages, WalView};
 
+/// Returns `full` if `FERROLITE_FULL_TESTS` is set, as in CI.
+pub fn repetitions<T>(quick: T, full: T) -> T {
+    std::env::var_os("FERROLITE_FULL_TESTS").map_or(quick, |_| full)
+}
+
 /// Creates a database and a session.
 pub fn open() -> (tempfile::TempDir, Arc<Database>, Session) {
     let directory = tempfile::tempdir().unwrap();

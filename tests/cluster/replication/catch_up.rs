@@ -180,6 +180,11 @@ async fn from_a_snapshot_under_small_changes() {
     let mut cluster = Cluster::with_options(3, &options).await;
     let load = Load::start(&cluster.builder(), 0, WRITERS).await;
     load.proceed(500).await;
+    let other = cluster.client().await;
+    other
+        .execute("CREATE TABLE filler(body)", ())
+        .await
+        .unwrap();
     let away = cluster.follower().await;
     cluster.node(away).kill();
     // Twice, because a message that the leader queued before the first truncation can still deliver the truncated entries.
@@ -194,7 +199,11 @@ async fn from_a_snapshot_under_small_changes() {
         while !all_begin_after(&cluster, has).await {
             rounds += 1;
             assert!(rounds < MAX_ROUNDS, "the log keeps everything");
-            load.proceed(500).await;
+            // A large row fills the log sooner.
+            let (rows, filler_bytes) = ferrolite_harness::repetitions((50, 200_000), (500, 0));
+            load.proceed(rows).await;
+            let fill = "REPLACE INTO filler(rowid, body) VALUES (1, randomblob(?))";
+            other.execute(fill, params![filler_bytes]).await.unwrap();
         }
     }
     cluster.node(away).start(&[]).await;

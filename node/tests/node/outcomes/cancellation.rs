@@ -15,6 +15,7 @@ use ferrolite_client::{
 
 use super::await_points::{Point, cancel_at, points};
 use super::{Fixture, NEVER, Route, on_each_route};
+use crate::support::repetitions;
 
 /// Each of these leaves the sum of `ledger` at zero, unless it is torn apart.
 const PAIR: &str = "INSERT INTO ledger VALUES (1), (-1)";
@@ -47,7 +48,7 @@ async fn at_each_point(
     name: &str,
     mut attempt: impl AsyncFnMut(Point, &str) -> Option<Result<()>>,
 ) {
-    for point in points() {
+    for point in points().step_by(repetitions(3, 1)) {
         if let Some(result) = attempt(point, &format!("{name} at {point:?}")).await {
             return result.expect(name);
         }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::target::{Callable, Caller, TARGETS};
+use crate::support::repetitions;
 use crate::tape::Tape;
 
 /// The environment variable that is set in the limited process.
@@ -13,7 +14,7 @@ const LIMITED: &str = "FERROLITE_TEST_LIMITED";
 const MEMORY_KIB: u32 = 192 << 10;
 /// Ends a function that never returns. The whole test needs a few seconds.
 const CPU_SECONDS: u32 = 600;
-/// The number of statements per function. `FERROLITE_FUZZ_ROUNDS` overrides it.
+/// The number of statements per function in CI. `FERROLITE_FUZZ_ROUNDS` overrides it.
 const ROUNDS: u64 = 24;
 /// Enough for about ten calls of a statement.
 const INPUT_BYTES: usize = 80;
@@ -59,7 +60,8 @@ fn call_all() {
     for seed in std::fs::read_dir(corpus).unwrap() {
         TARGETS[0].1(&std::fs::read(seed.unwrap().path()).unwrap());
     }
-    let rounds = std::env::var("FERROLITE_FUZZ_ROUNDS").map_or(ROUNDS, |it| it.parse().unwrap());
+    let rounds = std::env::var("FERROLITE_FUZZ_ROUNDS")
+        .map_or(repetitions(8, ROUNDS), |it| it.parse().unwrap());
     let mut caller = Caller::default();
     let (mut failed, mut with_results) = (Vec::new(), 0);
     for index in 0..caller.callables.len() {

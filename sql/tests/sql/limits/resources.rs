@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::support::{open, run};
+use crate::support::{open, repetitions, run};
 use ferrolite_sql::{Error, Exceeded, Host, Limits, Memory, Resources, Session, Step, ValueRef};
 
 const MIB: u64 = 1 << 20;
@@ -129,7 +129,7 @@ fn a_statement_that_exceeds_its_allowance_can_be_run_again() {
             let result = loop {
                 session.set_allowance((attempts < 150).then_some(attempts * 8));
                 match run(&mut session, sql) {
-                    Err(Error::AllowanceExceeded) => attempts += 1,
+                    Err(Error::AllowanceExceeded) => attempts += repetitions(7, 1),
                     result => break result,
                 }
             };
@@ -179,7 +179,10 @@ fn an_interrupt_is_never_reported_as_busy() {
             let polls = Arc::new(AtomicU64::new(u64::MAX));
             let left = Arc::clone(&polls);
             session.interrupt_when(move || left.fetch_sub(1, Ordering::Relaxed) == 0);
-            for nth in (0..).map(|nth| nth + nth * nth / 8) {
+            for nth in (0..)
+                .step_by(repetitions(5, 1))
+                .map(|nth| nth + nth * nth / 8)
+            {
                 let context = format!("{sql}, poll {nth}, in a transaction: {in_transaction}");
                 if in_transaction {
                     run(&mut session, "BEGIN").unwrap();

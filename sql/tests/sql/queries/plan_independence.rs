@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use fastrand::Rng;
 use ferrolite_sql::Session;
 
-use crate::support::{open, run, run_all};
+use crate::support::{open, repetitions, run, run_all};
 
 const TABLES: usize = 8;
 const QUERIES: usize = 100;
@@ -243,9 +243,7 @@ fn a_result_does_not_depend_on_its_plan() {
             (first.parse().unwrap()..end.parse().unwrap()).collect()
         }
         // The last ones have rare plans that were wrong or refused.
-        Err(_) => (0..std::env::var_os("FERROLITE_FULL_TESTS").map_or(2, |_| 6))
-            .chain([1136, 1148, 2056])
-            .collect(),
+        Err(_) => (0..repetitions(1, 6)).chain([1136, 1148, 2056]).collect(),
     };
     let (mut queries, mut with_rows, mut different, mut failed) = (0, 0, 0, 0);
     for seed in seeds {

@@ -29,7 +29,7 @@ fn repetitions<T>(quick: T, full: T) -> T {
 fn seed_count() -> u64 {
     match std::env::var("FERROLITE_SIM_SEEDS") {
         Ok(text) => text.parse().expect("a number of seeds"),
-        Err(_) => repetitions(8, 100),
+        Err(_) => repetitions(5, 100),
     }
 }
 
@@ -131,7 +131,8 @@ fn search_indexes_survive_failovers() {
 /// standby, unless two voters would otherwise share a failure domain.
 #[test]
 fn a_dead_voter_is_replaced() {
-    for (seed, racks, standbys) in [(1, 1, 3), (2, 1, 0), (3, 2, 3), (4, 3, 2)] {
+    let cases = [(1, 1, 3), (2, 1, 0), (3, 2, 3), (4, 3, 2)];
+    for (seed, racks, standbys) in cases.into_iter().step_by(repetitions(2, 1)) {
         let result = ferrolite_sim::a_dead_voter_is_replaced(seed, racks, standbys);
         assert_eq!(
             result,
@@ -295,8 +296,8 @@ fn with_follower_reads(seed: u64) -> Plan {
 /// The linearizability checker covers follower reads: it accepts histories in which followers have served many.
 #[test]
 fn follower_reads_are_linearizable() {
-    const SEEDS: u64 = 8;
-    let plans: Vec<_> = (1..=SEEDS).map(with_follower_reads).collect();
+    let seeds = repetitions(3, 8);
+    let plans: Vec<_> = (1..=seeds).map(with_follower_reads).collect();
     let served = AtomicU64::new(0);
     let failures = run_each(&plans, |report| {
         let count = report.counts.faults.get(&Fault::FollowerReads);
@@ -305,7 +306,7 @@ fn follower_reads_are_linearizable() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     let served = served.into_inner();
     println!("followers served {served} reads");
-    assert!(served >= 10 * SEEDS, "followers served only {served} reads");
+    assert!(served >= 10 * seeds, "followers served only {served} reads");
 }
 
 /// The checker rejects follower reads that skip their confirmation, in a simulation that it otherwise accepts.
