@@ -82,13 +82,16 @@ async fn rows_once_unlocked(leader: &Node) -> Option<i64> {
     root.count().await
 }
 
-/// The users of the long-running statements and transactions on a node, sorted.
-async fn running(node: &Node) -> Vec<String> {
-    let (_, overview) = ask(node, "root", "GET /overview", "").await;
-    let overview: serde_json::Value = serde_json::from_str(&overview).unwrap();
+/// The users of the long-running statements and transactions, sorted. Each node is asked, because a busy one may be
+/// missing from another's overview.
+async fn running(nodes: &[Node]) -> Vec<String> {
     let mut users = Vec::new();
-    for node in overview["nodes"].as_array().unwrap() {
-        let transactions = node["report"]["transactions"].as_array();
+    for node in nodes {
+        let (_, overview) = ask(node, "root", "GET /overview", "").await;
+        let overview: serde_json::Value = serde_json::from_str(&overview).unwrap();
+        let members = overview["nodes"].as_array().unwrap();
+        let own = members.iter().find(|it| it["id"] == node.id()).unwrap();
+        let transactions = own["report"]["transactions"].as_array();
         for transaction in transactions.into_iter().flatten() {
             let client = transaction["client"].as_str().unwrap();
             users.push(client.split('"').nth(1).unwrap_or(client).to_owned());
@@ -163,13 +166,15 @@ async fn running_queries_end() {
     stalled_wire.start_query(&endless).await;
     let all = [&["ann"][..], &["bob"; 7]].concat();
     soon(eventually("all are listed", async || {
-        (running(leader).await == all).then_some(())
+        let listed = running(&nodes).await;
+        println!("{listed:?}");
+        (listed == all).then_some(())
     }))
     .await;
 
     administer(leader, "DELETE FROM user WHERE name = 'bob'").await;
     eventually("only the bystander is left", async || {
-        (running(leader).await == ["ann"]).then_some(())
+        (running(&nodes).await == ["ann"]).then_some(())
     })
     .await;
     for stream in waiting {
@@ -334,7 +339,7 @@ async fn waiting_writes_are_discarded() {
     let (sql, params) = (insert.to_owned(), Vec::new());
     ann.send(Request::ExecSql { db: 0, sql, params }).await;
     eventually("all wait", async || {
-        (running(leader).await == ["ann", "ann", "ann", "ann", "ann", "root"]).then_some(())
+        (running(&nodes).await == ["ann", "ann", "ann", "ann", "ann", "root"]).then_some(())
     })
     .await;
 
@@ -345,7 +350,7 @@ async fn waiting_writes_are_discarded() {
     // The node cannot rule out that the write took effect, so it reports no outcome.
     assert_eq!(ann.rest().await, "");
     eventually("none waits", async || {
-        (running(leader).await == ["root"]).then_some(())
+        (running(&nodes).await == ["root"]).then_some(())
     })
     .await;
     assert_eq!(blocker.runs("COMMIT", vec![]).await, None);
@@ -394,7 +399,7 @@ async fn transfers_end() {
     let script = "DELETE FROM t;\n".repeat(10);
     load.write_all(script.as_bytes()).await.unwrap();
     eventually("the script is in its transaction", async || {
-        (running(leader).await == ["ann"]).then_some(())
+        (running(&nodes).await == ["ann"]).then_some(())
     })
     .await;
     administer(leader, DEMOTE_ANN).await;
