@@ -108,7 +108,7 @@ fn is_explain(statement: &serde_json::Value) -> bool {
 
 #[test]
 fn generated_statements() {
-    check((0..repetitions(4, 8)).map(|seed| {
+    check((0..8).map(|seed| {
         let mut generator = Typed::rich(Rng::with_seed(seed));
         let statements = (0..40).flat_map(|_| generator.next_step().statements);
         // Parameters remain NULL.

@@ -80,7 +80,8 @@ async fn frames_rebuild_the_file_through_every_node() {
         replicas.push(Replica::open(at).await);
         post(at, "/app/db/execute", &json!([sql])).await;
         let expected = ask(at, "GET /app/db/backup", "").await.body;
-        for (replica, count) in replicas.iter_mut().zip([128, 30, 1000, 1, 1]) {
+        let counts = [128, 30, 1000, crate::support::repetitions(13, 1), 1];
+        for (replica, count) in replicas.iter_mut().zip(counts) {
             replica.sync(nodes[(step + 1) % 3].address(), count).await;
             // The header differs in its journal mode.
             assert!(replica.file[20..] == expected[20..], "after {sql}");
