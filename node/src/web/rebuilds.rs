@@ -2,9 +2,9 @@
 //!
 //! A migration turns foreign keys off, copies a table, and drops the original. Many HTTP clients give each statement a session of its own,
 //! so that the PRAGMA is lost and DROP TABLE would run the ON DELETE actions. The setting cannot outlive its session, because the next one
-//! may be another client's. DROP TABLE therefore looks for two signs of such a migration: a PRAGMA of the same user that had no effect, and
-//! a table with the name of a copy. With both, it runs without foreign keys. With only the PRAGMA, it is refused if it would change another
-//! table. So it is with only the copy, if an earlier leader may have received the PRAGMA.
+//! may be another client's. It therefore applies to one statement only: the DROP TABLE of a table whose copy the same user has created since.
+//! Any other DROP TABLE of that user is refused if it would change another table. So is that of a table with a copy, if an earlier leader may
+//! have received the PRAGMA.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -23,6 +23,8 @@ use crate::sessions::internal_queries::query;
 /// How long a lost PRAGMA counts, unless its user turns foreign keys on again.
 const LIFETIME: Duration = Duration::from_secs(3600);
 const MAX_LOST: usize = 1024;
+/// The memory for the names of the tables that were created after a lost PRAGMA.
+const MAX_CREATED_BYTES: usize = 4096;
 /// What migration tools add to a table's name for its copy.
 const COPY_WORDS: [&str; 6] = ["new", "temp", "tmp", "temporary", "copy", "backup"];
 
@@ -36,31 +38,49 @@ pub(super) enum Intent {
     OffUnused,
 }
 
-/// The databases and users whose sessions have ended with [`Intent::OffUnused`].
+/// A session has ended with [`Intent::OffUnused`].
+struct LostPragma {
+    database: String,
+    sender: Permit,
+    at: Instant,
+    /// The latest tables that the sender has created since, in lower case.
+    created: Vec<String>,
+}
+
+impl LostPragma {
+    fn applies_to(&self, session: &PooledSession) -> bool {
+        self.database == session.database.name
+            && self.sender.has_sender_of(&session.permit)
+            && self.at.elapsed() < LIFETIME
+    }
+}
+
+/// The lost PRAGMAs, newest first.
 #[derive(Default)]
-pub(super) struct Rebuilds(Mutex<VecDeque<(String, Permit, Instant)>>);
+pub(super) struct Rebuilds(Mutex<VecDeque<LostPragma>>);
 
 /// A DROP TABLE statement.
 pub(super) struct Dropped {
     table: String,
-    has_lost_pragma: bool,
-}
-
-fn is_of(session: &PooledSession, (database, sender, _): &(String, Permit, Instant)) -> bool {
-    *database == session.database.name && sender.has_sender_of(&session.permit)
+    /// Its own session has tried to turn foreign keys off, which has no effect in a transaction.
+    has_own_pragma: bool,
+    /// The tables that were created after a lost PRAGMA. `None` without one.
+    created: Option<Vec<String>>,
 }
 
 impl Rebuilds {
     pub(super) fn close(&self, session: &PooledSession, intent: Intent) {
         if intent == Intent::OffUnused {
             let mut lost = self.0.lock();
-            lost.retain(|it| !is_of(session, it));
+            let earlier = lost.iter().position(|it| it.applies_to(session));
+            let earlier = earlier.and_then(|nth| lost.remove(nth));
             lost.truncate(MAX_LOST);
-            lost.push_front((
-                session.database.name.clone(),
-                session.permit.clone(),
-                Instant::now(),
-            ));
+            lost.push_front(LostPragma {
+                database: session.database.name.clone(),
+                sender: session.permit.clone(),
+                at: Instant::now(),
+                created: earlier.map(|it| it.created).unwrap_or_default(),
+            });
         }
     }
 
@@ -87,20 +107,35 @@ impl Rebuilds {
             } else {
                 Intent::On
             };
-            self.0.lock().retain(|it| is_off || !is_of(session, it));
+            self.0.lock().retain(|it| is_off || !it.applies_to(session));
             return None;
         }
         if *intent == Intent::OffUnused {
             *intent = Intent::Off;
         }
-        if !first.is("DROP") || !words.next()?.is("TABLE") || *intent == Intent::On {
+        let is_drop = first.is("DROP");
+        if !is_drop && !first.is("CREATE") || !words.next()?.is("TABLE") || *intent == Intent::On {
             return None;
         }
-        let is_recent = |it: &(_, _, Instant)| is_of(session, it) && it.2.elapsed() < LIFETIME;
-        Some(Dropped {
-            table: words.last()?.value().to_ascii_lowercase(),
-            has_lost_pragma: *intent == Intent::Off || self.0.lock().iter().any(is_recent),
-        })
+        let name = words.take_while(|it| !it.is("(") && !it.is("AS")).last()?;
+        let table = name.value().to_ascii_lowercase();
+        let mut lost = self.0.lock();
+        let lost = lost.iter_mut().find(|it| it.applies_to(session));
+        let created = lost.map(|it| &mut it.created);
+        if is_drop {
+            return Some(Dropped {
+                table,
+                has_own_pragma: *intent == Intent::Off,
+                created: created.cloned(),
+            });
+        }
+        let created = created?;
+        created.push(table);
+        let bytes = |name: &String| size_of::<String>() + name.len();
+        while created.iter().map(bytes).sum::<usize>() > MAX_CREATED_BYTES {
+            created.remove(0);
+        }
+        None
     }
 }
 
@@ -116,24 +151,30 @@ impl Dropped {
 
     async fn decide(&self, database: &mut ClientDatabase) -> Result<bool, Failure> {
         let since_change = database.handle.time_since_leader_change();
-        if !self.has_lost_pragma && since_change.is_none_or(|it| it >= LIFETIME) {
+        let has_lost_pragma = self.created.is_some();
+        let may_have_lost_pragma = has_lost_pragma || since_change.is_some_and(|it| it < LIFETIME);
+        if !may_have_lost_pragma && !self.has_own_pragma {
             return Ok(false);
         }
         let name = || vec![Value::from(self.table.as_str())];
         let similar =
             "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND instr(lower(name), ?)";
-        let is_copy = |it: &Value| matches!(it, Value::Text(name) if self.is_copy(name));
-        let has_copy = query(database, similar, name())
-            .await?
-            .iter()
-            .flatten()
-            .any(is_copy);
-        if !has_copy && !self.has_lost_pragma
+        let similar = query(database, similar, name()).await?;
+        let copies = || {
+            similar.iter().flatten().filter_map(|it| match it {
+                Value::Text(name) if self.is_copy(name) => Some(name),
+                _ => None,
+            })
+        };
+        let has_copy = copies().next().is_some();
+        let is_rebuild = self.has_own_pragma && (has_copy || may_have_lost_pragma)
+            || copies().any(|copy| self.created.iter().flatten().any(|it| it == copy));
+        if !is_rebuild && !has_copy && !has_lost_pragma
             || query(database, "PRAGMA foreign_keys", Vec::new()).await? == [[Value::Integer(0)]]
         {
             return Ok(false);
         }
-        if has_copy && self.has_lost_pragma {
+        if is_rebuild {
             database.session()?.sql.enforce_foreign_keys(false);
             return Ok(true);
         }
