@@ -48,6 +48,29 @@ def test_sqlalchemy_survives_a_failover(cluster):
     assert asyncio.run(read()) == [1, 3]
 
 
+@pytest.mark.parametrize("is_async", [False, True])
+def test_sqlalchemy_replaces_a_connection_that_has_lost_its_temporary_objects(proxy, is_async):
+    engine = create_async_engine("ferrolite+aio://").sync_engine if is_async else sqlalchemy.create_engine("ferrolite://")
+    sqlalchemy.event.listen(engine, "do_connect", lambda _, __, arguments, ___: arguments.__setitem__(0, proxy.url))
+    sqlalchemy.event.listen(engine, "connect", lambda it, _: it.cursor().execute("CREATE TEMP VIEW v AS SELECT 7"))
+
+    def query(sql):
+        with engine.connect() as connection:
+            try:
+                return connection.exec_driver_sql(sql).scalar()
+            except sqlalchemy.exc.OperationalError as error:
+                return "replaced" if error.connection_invalidated else "kept"
+
+    def use():
+        # The text of an error decides nothing.
+        assert query('SELECT * FROM "temporary objects and attached databases are gone"') == "kept"
+        proxy.disconnect()
+        assert [query("SELECT * FROM v") for _ in range(2)] == ["replaced", 7]
+        engine.dispose()
+
+    asyncio.run(sqlalchemy.util.greenlet_spawn(use)) if is_async else use()
+
+
 def test_sqlalchemy_on_a_node_and_in_a_directory(node, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for options in ({"node": node}, {}):

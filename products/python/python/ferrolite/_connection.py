@@ -99,6 +99,11 @@ class Connection(ConnectionBase, CompatibilityMethods):
             )
         return channel
 
+    def _is_reusable(self) -> bool:
+        """For pools. A connection follows the leader, so only close(), fork() and lost temporary objects end it."""
+        channel = self._channel
+        return channel is not None and not channel.session.is_inherited and not channel.session.has_lost_state
+
     def _opened(self) -> Channel:
         """Returns the channel for a call that any thread may make."""
         if self._channel is None:

@@ -287,6 +287,9 @@ class Connection:
             raise ferrolite.ProgrammingError("the connection is not open: await it first")
         return self._opened
 
+    def _is_reusable(self) -> bool:
+        return self._opened is not None and self._worker.is_running and self._opened._is_reusable()
+
     async def _open(self) -> Self:
         def undo(opened: list[ferrolite.Connection]) -> None:
             for connection in opened:

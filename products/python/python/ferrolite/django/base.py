@@ -116,9 +116,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         super().ensure_connection()
 
     def is_usable(self) -> bool:
-        """A connection follows the leader, so only close(), fork() and lost temporary objects make it unusable."""
-        channel = None if self.connection is None else self.connection._channel
-        return channel is not None and not channel.session.is_inherited and not channel.session.has_lost_state
+        return self.connection is not None and bool(self.connection._is_reusable())
 
     def is_in_memory_db(self) -> bool:
         return not self.is_in_cluster() and bool(super().is_in_memory_db())

@@ -81,7 +81,4 @@ class Dialect(SQLiteDialect_pysqlite):
         return super().connect(*arguments, **options)
 
     def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
-        """A connection follows the leader, so only close(), fork() and lost temporary objects end it."""
-        if isinstance(e, ferrolite.OperationalError) and "temporary objects and attached databases are gone" in str(e):
-            return True
-        return isinstance(e, ferrolite.ProgrammingError) and ("closed database" in str(e) or "fork()" in str(e))
+        return connection is not None and not connection._is_reusable()

@@ -30,6 +30,9 @@ class _Connection(adapters.AsyncAdapt_terminate, adapters.AsyncAdapt_dbapi_conne
     def create_function(self, *arguments: Any, **options: Any) -> None:
         util.await_(self._connection.create_function(*arguments, **options))
 
+    def _is_reusable(self) -> bool:
+        return bool(self._connection._is_reusable())
+
     async def _terminate_graceful_close(self) -> None:
         await self._connection.close()
 
