@@ -60,7 +60,7 @@ pub fn encrypted_file(data: &[u8]) {
         return;
     };
     let file = keyring
-        .layer(1 << 16)
+        .file_layer()
         .unwrap()
         .directory(disk.clone(), layout)
         .open("a", false)

@@ -60,6 +60,7 @@
 pub mod auto_vacuum;
 pub mod blank;
 mod bytes;
+pub mod cache;
 pub mod changes;
 pub mod checksums;
 pub mod content;

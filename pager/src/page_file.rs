@@ -32,6 +32,7 @@ use std::sync::{Arc, OnceLock};
 use ferrolite_wal::backend::{BackendFile, Layer, Layout};
 use parking_lot::Mutex;
 
+use crate::cache::{CacheScope, PageCache};
 use crate::checksums::CHECKSUMS_SUFFIX;
 use crate::directory::Directory;
 use crate::error::Error;
@@ -49,6 +50,7 @@ pub struct PageFile {
     layer: Layer,
     /// The checksum state of a checked file.
     checked: Option<Checked>,
+    cached: Option<CacheScope>,
     /// The checksum file of an unchecked file. It must be removed before the first write.
     stale_checksums: Mutex<Option<(Directory, String)>>,
     /// Serializes syncs, because the kernel reports a write-back error to only one of two concurrent syncs.
@@ -182,10 +184,18 @@ impl PageFile {
             layer: directory.layer().clone(),
             file,
             checked,
+            cached: None,
             stale_checksums: Mutex::default(),
             syncing: Mutex::new(()),
             failed: OnceLock::new(),
         }
+    }
+
+    /// Lets [`read_cached`](Self::read_cached) keep the verified pages of a checked file in `cache`.
+    #[must_use]
+    pub fn with_cache(mut self, cache: &Arc<PageCache>) -> PageFile {
+        self.cached = Some(cache.scope());
+        self
     }
 
     /// Returns the path with which the file was opened.
@@ -210,6 +220,18 @@ impl PageFile {
         match &self.checked {
             None => self.read_raw(pos, buf),
             Some(checked) => checked.read_at(self, pos, buf),
+        }
+    }
+
+    /// Like [`read_at`](Self::read_at), but a whole page may come from the [cache](Self::with_cache). The read then does not notice
+    /// whether the stored page has become corrupt.
+    ///
+    /// # Errors
+    /// See [`read_at`](Self::read_at).
+    pub fn read_cached(&self, pos: u64, buf: &mut [u8]) -> io::Result<usize> {
+        match (&self.checked, &self.cached) {
+            (Some(checked), Some(cached)) => checked.read_cached(self, cached, pos, buf),
+            _ => self.read_at(pos, buf),
         }
     }
 
@@ -327,12 +349,28 @@ impl PageFile {
 
     fn write_raw(&self, pos: u64, buf: &[u8]) -> io::Result<()> {
         self.check()?;
-        self.latch("write", self.file.write_at(pos, buf))
+        let last = pos.saturating_add(buf.len().saturating_sub(1) as u64);
+        self.latch(
+            "write",
+            self.change(pos, last, || self.file.write_at(pos, buf)),
+        )
     }
 
     fn truncate_raw(&self, len: u64) -> io::Result<()> {
         self.check()?;
-        self.latch("truncate", self.file.set_len(len))
+        self.latch(
+            "truncate",
+            self.change(len, u64::MAX, || self.file.set_len(len)),
+        )
+    }
+
+    /// Runs `change`, which may modify the bytes from `first` to `last` even if it fails.
+    fn change<T>(&self, first: u64, last: u64, change: impl FnOnce() -> T) -> T {
+        let (Some(cached), Some(page_size)) = (&self.cached, self.page_size()) else {
+            return change();
+        };
+        let page_at = |pos: u64| u32::try_from(pos / u64::from(page_size) + 1).unwrap_or(u32::MAX);
+        cached.change(page_at(first)..=page_at(last), change)
     }
 
     fn named(&self, operation: &str, error: io::Error) -> io::Error {

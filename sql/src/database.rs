@@ -13,6 +13,7 @@ use ferrolite_sql_dialect::connections::{connect_with_statistics, options};
 use ferrolite_sql_dialect::{RewrittenSchemas, SessionContext};
 use ferrolite_sql_runtime::budget::Limits;
 use ferrolite_sql_runtime::context::functions::FunctionSet;
+use ferrolite_sql_runtime::engine::dependencies::SessionReads;
 use ferrolite_sql_runtime::engine::environment::Environment;
 use ferrolite_sql_runtime::engine::first_page::ensure_first_page;
 use ferrolite_sql_runtime::engine::io::EngineIo;
@@ -206,6 +207,10 @@ impl Database {
     /// Returns a new session's share of the page cache limit.
     pub(crate) fn share(&self) -> Share {
         Share::new(Arc::clone(&self.caches), self.io.view.page_size())
+    }
+
+    pub(crate) fn reads_of(&self, connection: &Arc<Connection>) -> SessionReads {
+        SessionReads::new(Arc::clone(connection), Arc::clone(&self.io.reads))
     }
 
     fn running(&self) -> Result<&Running, Error> {

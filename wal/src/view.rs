@@ -56,6 +56,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::backend::{BackendFile, read_exact_at};
 
 mod frames;
+mod origins;
 mod page_map;
 mod spill;
 #[cfg(test)]

@@ -9,7 +9,6 @@ use std::ops::Range;
 
 use ferrolite_wal::backend::{BackendFile, Layout};
 
-use crate::cache::{Cache, Fingerprint};
 use crate::cipher::{Aead, NONCE_BYTES, TAG_BYTES, fill_random};
 use crate::header::{FileId, SECTOR_BYTES, layout_code};
 
@@ -29,7 +28,6 @@ type Originals = Vec<(u64, Vec<u8>)>;
 pub(crate) struct Blocks<'a> {
     pub(crate) stored: &'a dyn BackendFile,
     pub(crate) aead: &'a Aead,
-    pub(crate) cache: &'a Cache,
     pub(crate) file: FileId,
     pub(crate) layout: Layout,
     /// Whether a write may be in progress, so that a block which fails authentication need not be corrupt. It is then always an error.
@@ -107,24 +105,7 @@ impl Blocks<'_> {
         let (_, message) = block
             .split_first_chunk_mut()
             .filter(|(id, _)| **id == self.file)?;
-        if self.layout == Layout::Records {
-            return self.aead.open(&self.context(index), message);
-        }
-        let (file, nonce, checksum) =
-            (self.file, *message.first_chunk()?, crc32fast::hash(message));
-        let fingerprint = Fingerprint {
-            file,
-            index,
-            nonce,
-            checksum,
-        };
-        let text = NONCE_BYTES..message.len() - TAG_BYTES;
-        if self.cache.get(&fingerprint, message.get_mut(text.clone())?) {
-            return message.get_mut(text);
-        }
-        let text = self.aead.open(&self.context(index), message)?;
-        self.cache.put(fingerprint, text);
-        Some(text)
+        self.aead.open(&self.context(index), message)
     }
 
     /// Finds the ID and layout of a file that has lost its header, in a block that is authentic with them.
@@ -147,7 +128,6 @@ impl Blocks<'_> {
                     let candidate = Blocks {
                         stored,
                         aead,
-                        cache: &Cache::default(),
                         file,
                         layout,
                         may_race: false,

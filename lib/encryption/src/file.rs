@@ -11,14 +11,13 @@ use ferrolite_wal::backend::{BackendFile, Layer, Layout, Transform};
 use parking_lot::Mutex;
 
 use crate::blocks::{Blocks, content_bytes, is_corrupt};
-use crate::cache::Cache;
 use crate::cipher::{Aead, Cipher, KEY_BYTES, fill_random};
 use crate::header::{FileId, Header, KeyId, SECTOR_BYTES};
 
 /// Returns a layer with a given data key instead of a [`Keyring`](crate::Keyring), for simulations and fuzzing.
 #[must_use]
 pub fn layer_with_key(cipher: Cipher, key: &[u8; KEY_BYTES]) -> Layer {
-    Layer::new(Encryption::new(KeyId::default(), cipher, key, 64 << 10))
+    Layer::new(Encryption::new(KeyId::default(), cipher, key))
 }
 
 fn foreign_key() -> io::Error {
@@ -32,23 +31,16 @@ fn foreign_key() -> io::Error {
 pub(crate) struct Encryption {
     pub(crate) id: KeyId,
     aead: Aead,
-    cache: Cache,
     /// Stands in for the lock of a file that has no header yet.
     creation: Mutex<()>,
     locks: Mutex<HashMap<FileId, Arc<Mutex<()>>>>,
 }
 
 impl Encryption {
-    pub(crate) fn new(
-        id: KeyId,
-        cipher: Cipher,
-        key: &[u8; KEY_BYTES],
-        cache_bytes: usize,
-    ) -> Arc<Self> {
+    pub(crate) fn new(id: KeyId, cipher: Cipher, key: &[u8; KEY_BYTES]) -> Arc<Self> {
         Arc::new(Self {
             id,
             aead: Aead::new(cipher, key),
-            cache: Cache::new(cache_bytes),
             creation: Mutex::default(),
             locks: Mutex::default(),
         })
@@ -150,7 +142,6 @@ impl EncryptedFile {
         Blocks {
             stored: &*self.stored,
             aead: &self.encryption.aead,
-            cache: &self.encryption.cache,
             // Without a header, every block fails authentication.
             file: identity.map(|it| it.header.file).unwrap_or_default(),
             layout: identity.map_or(self.layout, |it| it.header.layout),

@@ -53,8 +53,8 @@ impl DataKey {
         })
     }
 
-    fn encryption(&self, cache_bytes: usize) -> Arc<Encryption> {
-        Encryption::new(self.id, self.cipher, &self.key, cache_bytes)
+    fn encryption(&self) -> Arc<Encryption> {
+        Encryption::new(self.id, self.cipher, &self.key)
     }
 }
 
@@ -166,7 +166,7 @@ impl Keyring {
             return Ok(keyring);
         }
         let current = DataKey::generate(cipher)?;
-        let plan = Plan::new(files.iter(), &[], Some(&current.encryption(0)))?;
+        let plan = Plan::new(files.iter(), &[], Some(&current.encryption()))?;
         let mut keyring = Self {
             current,
             previous: None,
@@ -266,7 +266,7 @@ impl Keyring {
     }
 
     fn encryptions(&self) -> Vec<Arc<Encryption>> {
-        self.data_keys().map(|it| it.encryption(0)).collect()
+        self.data_keys().map(|it| it.encryption()).collect()
     }
 
     fn finish_conversion(&mut self, root: &dyn Backend, files: &[StoredFile]) -> Result<(), Error> {
@@ -297,15 +297,21 @@ impl Keyring {
         self.save(root)
     }
 
-    /// Returns the layer for the directory's files, with a cache of decrypted pages. Handles of one file must come from clones of one layer.
+    /// Returns the layer for the directory's files. Handles of one file must come from clones of one layer.
     ///
     /// # Errors
     /// Returns [`Error::Interrupted`] if a conversion is unfinished.
-    pub fn layer(&self, cache_bytes: usize) -> Result<Layer, Error> {
+    pub fn file_layer(&self) -> Result<Layer, Error> {
         match self.is_converting {
             true => Err(Error::Interrupted),
-            false => Ok(Layer::new(self.current.encryption(cache_bytes))),
+            false => Ok(Layer::new(self.current.encryption())),
         }
+    }
+
+    /// The former name of [`file_layer`](Self::file_layer). The size of a cache no longer applies.
+    #[doc(hidden)]
+    pub fn layer(&self, _cache_bytes: usize) -> Result<Layer, Error> {
+        self.file_layer()
     }
 
     /// The cipher of the data key.

@@ -12,7 +12,7 @@
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let (disk, keys) = (Arc::new(MemBackend::new()), KeySource::bytes([7; 32]).load()?);
 //! let keyring = Keyring::encrypt(&*disk, &keys, Cipher::fastest(), &[])?;
-//! let directory = keyring.layer(0)?.directory(disk.clone(), Layout::Records);
+//! let directory = keyring.file_layer()?.directory(disk.clone(), Layout::Records);
 //! directory.open("a", true)?.write_at(0, b"secret")?;
 //! assert_eq!(directory.open("a", false)?.len()?, 6);
 //! assert_eq!(disk.open("a", false)?.len()?, 1024);
@@ -21,7 +21,6 @@
 //! ```
 
 mod blocks;
-mod cache;
 mod cipher;
 mod conversion;
 mod error;

@@ -90,11 +90,6 @@ impl MemoryPlan {
             _process: process,
         }
     }
-
-    /// The size of an encrypted node's additional cache of decrypted pages.
-    pub(crate) fn decrypted_bytes(&self) -> usize {
-        usize::try_from(self.cache_bytes.min(2 << 30) / 2).unwrap_or(0)
-    }
 }
 
 /// How much more memory this process can allocate, if the operating system provides the figure.

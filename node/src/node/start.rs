@@ -24,7 +24,6 @@ use crate::databases::follower_reads;
 use crate::embedded::{Endpoint, NodeHost};
 use crate::environment::Environment;
 use crate::environment::data_directory::DataDirectory;
-use crate::environment::machine::MemoryPlan;
 use crate::error::Error;
 use crate::gateway::HeartbeatSenders;
 use crate::peers::{Addresses, Connector, Identity, Peers};
@@ -52,9 +51,7 @@ impl NodeBuilder {
     /// node's tasks again.
     pub(super) fn begin(&self, open: OpenEnvironment<'_>) -> Result<Node, Error> {
         self.check()?;
-        let (layer, encryption) = self.encryption.apply(&self.directory, || {
-            MemoryPlan::new(&self.options, true).decrypted_bytes()
-        })?;
+        let (layer, encryption) = self.encryption.apply(&self.directory)?;
         let path = self.directory.clone();
         let directory = DataDirectory { path, layer };
         self.check_address(&directory)?;

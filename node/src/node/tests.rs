@@ -3,6 +3,7 @@
 
 mod change_counters;
 mod closed_engine;
+mod commit_wait;
 mod engine_failure;
 #[cfg(feature = "http")]
 mod health;

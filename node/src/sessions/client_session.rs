@@ -383,9 +383,11 @@ impl ClientSession {
         }
         let admitted = self.admit(&mut cached, grants, mode);
         let before_snapshot = self.before_snapshot();
+        let mut dependency = None;
         let mut result = admitted.map(|permit| {
             self.run_shared_or_own(&mut cached, route, |session, cached| {
-                session.run(cached, params, permit, mode, work)
+                let result = session.run(cached, params, permit, mode, work);
+                result.inspect(|_| dependency = session.dependency_of(cached))
             })
         });
         if let Ok(Err(error)) = &result
@@ -411,6 +413,7 @@ impl ClientSession {
                 .conclude(result, mode, control, before_snapshot)
                 .map(|ended| Ended {
                     next_slice,
+                    ending: ended.ending.at_most(dependency),
                     ..ended
                 }),
             Err(Blocked::SnapshotPassed) => {

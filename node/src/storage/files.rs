@@ -12,6 +12,7 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use ferrolite_pager::cache::PageCache;
 use ferrolite_pager::{CheckpointMark, Directory, Error, FileNames, PageFile};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
@@ -24,6 +25,7 @@ pub(crate) struct Files {
     page_size: u32,
     mark: Arc<CheckpointMark>,
     capacity: Capacity,
+    pub(crate) pages: Arc<PageCache>,
     state: Mutex<State>,
     /// The file names, once the directory has been listed. Locked after `state`, and while files are created or removed.
     file_names: Mutex<Option<FileNames>>,
@@ -73,12 +75,14 @@ impl Files {
         page_size: u32,
         mark: Arc<CheckpointMark>,
         capacity: Capacity,
+        pages: Arc<PageCache>,
     ) -> Self {
         Self {
             directory,
             page_size,
             mark,
             capacity,
+            pages,
             state: Mutex::default(),
             file_names: Mutex::default(),
         }
@@ -128,12 +132,13 @@ impl Files {
         // Even if the file exists, the previous process may not have synced its name.
         state.has_new_names |= !state.closed.contains(name);
         let mut file_names = self.file_names()?;
-        let file = Arc::new(PageFile::open_without_directory_sync(
+        let file = PageFile::open_without_directory_sync(
             &self.directory,
             &file_names.assign(name)?,
             self.page_size,
             Arc::clone(&self.mark),
-        )?);
+        )?;
+        let file = Arc::new(file.with_cache(&self.pages));
         drop(file_names);
         if let Some(unsynced) = state.unsynced.get_mut(name) {
             unsynced.resume(&file)?;

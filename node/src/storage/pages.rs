@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use ferrolite_consensus::Index;
 use ferrolite_pager::PageFile;
+use ferrolite_pager::cache::CacheScope;
 use ferrolite_wal::Log;
 pub(crate) use ferrolite_wal::frames::Placed;
 use ferrolite_wal::frames::{self, PART_BYTES, PartWriter, Previous, TransactionId, Transition};
@@ -23,6 +24,8 @@ pub(crate) struct LogPages {
     pub(crate) database: String,
     pub(crate) log: Arc<Log>,
     pub(crate) images: Arc<PageImageCache>,
+    /// The pages that were read from the log. A view refers only to committed entries, which never change.
+    pub(crate) cached: CacheScope,
     pub(crate) file: Arc<PageFile>,
     pub(crate) page_size: u32,
 }
@@ -35,6 +38,23 @@ impl PageSource for LogPages {
             page.copy_from_slice(&image);
             return Ok(());
         }
+        let version = (place.index, place.offset);
+        let load = |page: &mut [u8]| self.decode(page_no, place, page).map(|()| true);
+        self.cached.read(page_no, version, page, load).map(drop)
+    }
+
+    fn read_from_file(&self, page_no: u32, page: &mut [u8]) -> io::Result<()> {
+        let pos = u64::from(page_no.saturating_sub(1)) * u64::from(self.page_size);
+        if self.file.read_cached(pos, page)? == page.len() {
+            Ok(())
+        } else {
+            Err(io::ErrorKind::UnexpectedEof.into())
+        }
+    }
+}
+
+impl LogPages {
+    fn decode(&self, page_no: u32, place: FrameLocation, page: &mut [u8]) -> io::Result<()> {
         frames::page_at(&self.log, page_no, place, page).map_err(|error| {
             // A page that the log has dropped is in the file.
             if !error.is_compacted() {
@@ -47,15 +67,6 @@ impl PageSource for LogPages {
             }
             io::Error::new(io::ErrorKind::InvalidData, error)
         })
-    }
-
-    fn read_from_file(&self, page_no: u32, page: &mut [u8]) -> io::Result<()> {
-        let pos = u64::from(page_no.saturating_sub(1)) * u64::from(self.page_size);
-        if self.file.read_at(pos, page)? == page.len() {
-            Ok(())
-        } else {
-            Err(io::ErrorKind::UnexpectedEof.into())
-        }
     }
 }
 

@@ -18,6 +18,7 @@ use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus as consensus;
 use ferrolite_consensus::{Entry, EntryKind, HardState};
+use ferrolite_pager::cache::PageCache;
 use ferrolite_pager::state::StateTracker;
 use ferrolite_pager::{CheckpointMark, CorruptPage, Directory, FileNames, PageFile, ScratchPath};
 use ferrolite_sql::{Caches, Database};
@@ -200,16 +201,20 @@ impl Store {
             log::info!(from, to; "renamed a database file whose name is not valid on every file system");
         }
         let capacity = Capacity::new(options, engine.is_none());
+        // A simulated node has an engine environment, and must not depend on the host.
+        let memory = MemoryPlan::new(options, engine.is_none());
+        // The sessions' own caches get the other half.
+        let shared_bytes = memory.cache_bytes / 2;
+        let compares = cfg!(debug_assertions) || engine.is_some();
         let files = Files::new(
             databases.clone(),
             options.page_size,
             Arc::clone(&mark),
             capacity,
+            PageCache::new(shared_bytes, compares),
         );
         let spill = emptied(disk.temporary_part(SPILL_DIRECTORY)?, SPILL_DIRECTORY)?;
         emptied(disk.part(IMPORTS_DIRECTORY)?, IMPORTS_DIRECTORY)?;
-        // A simulated node has an engine environment, and must not depend on the host.
-        let memory = MemoryPlan::new(options, engine.is_none());
         let log = Arc::new(log);
         let store = Self {
             id,
@@ -247,7 +252,7 @@ impl Store {
             max_transaction_bytes: options.max_transaction_bytes,
             functions: OnceLock::new(),
             thresholds: Thresholds::new(options.tiny_thresholds).without(&options.disabled_routes),
-            caches: Arc::new(Caches::new(memory.cache_bytes)),
+            caches: Arc::new(Caches::new(memory.cache_bytes - shared_bytes)),
             memory,
             reader_log_bytes: options.reader_log_bytes,
             root,
@@ -573,6 +578,7 @@ impl Store {
             database: name.to_owned(),
             log: Arc::clone(&self.log),
             images: Arc::clone(&self.images),
+            cached: self.files.pages.scope(),
             file: Arc::clone(&file),
             page_size: self.page_size,
         };

@@ -14,6 +14,7 @@ use ferrolite_wal::backend::{BackendFile, Layout};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::PageFile;
+use crate::cache::CacheScope;
 use crate::checksums::{
     CHECKSUMS_SUFFIX, ChecksumFile, PageChecksum, UNKNOWN_INDEX, page_checksum,
 };
@@ -185,6 +186,26 @@ impl Checked {
             corrupt_pages.insert(page_no, corrupt.clone());
         }
         Err(corrupt.into_io())
+    }
+
+    pub(super) fn read_cached(
+        &self,
+        file: &PageFile,
+        cached: &CacheScope,
+        pos: u64,
+        buf: &mut [u8],
+    ) -> io::Result<usize> {
+        let page_no = u32::try_from(pos / u64::from(self.page_size) + 1).unwrap_or(0);
+        if page_no == 0 || self.position(page_no) != pos || buf.len() != self.page_size as usize {
+            return self.read_at(file, pos, buf);
+        }
+        let mut len = buf.len();
+        let is_verified = cached.read(page_no, (0, 0), buf, |page| {
+            let (read, sum) = self.read_page(file, page_no, page)?;
+            len = read;
+            Ok(sum.is_some())
+        })?;
+        Ok(if is_verified { buf.len() } else { len })
     }
 
     pub(super) fn read_at(&self, file: &PageFile, pos: u64, buf: &mut [u8]) -> io::Result<usize> {

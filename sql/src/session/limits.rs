@@ -92,7 +92,7 @@ impl Session {
             self.budget.enter(max_value_bytes),
             match self.has_attachments().then(|| self.readers.lock().clone()) {
                 Some(Some(readers)) => reader::enter_all(readers),
-                _ => reader::enter(&self.connection),
+                _ => reader::enter_session(&self.reads),
             },
             self.functions.enter(),
         )

@@ -40,6 +40,7 @@ use ferrolite_sql_dialect::SessionContext;
 use ferrolite_sql_functions::application::Functions;
 use ferrolite_sql_runtime::budget::Budget;
 use ferrolite_sql_runtime::context::functions::FunctionSet;
+use ferrolite_sql_runtime::engine::dependencies::SessionReads;
 use ferrolite_sql_runtime::engine::page_caches::Share;
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::engine::savepoints::Savepoints;
@@ -71,6 +72,7 @@ pub struct Session {
     /// The application-defined functions of the database, and those of this session.
     functions: FunctionSet,
     cache: Share,
+    reads: Arc<SessionReads>,
     savepoints: Arc<Savepoints>,
     pending_savepoints: Mutex<Vec<String>>,
     last_rowid: &'static last_rowid::Setter,
@@ -109,6 +111,7 @@ impl Session {
     ) -> Result<Self, Error> {
         let session = Self {
             cache: database.share(),
+            reads: Arc::new(database.reads_of(&client.connection)),
             savepoints,
             pending_savepoints: Mutex::default(),
             last_rowid: last_rowid::Setter::get()?,
@@ -196,6 +199,13 @@ impl Session {
     #[must_use]
     pub fn has_snapshot(&self) -> bool {
         self.connection.get_pager().holds_read_lock()
+    }
+
+    /// Returns the number of a transaction after which none can have affected the result of `statement`, which has just succeeded.
+    /// Transactions that were checkpointed do not count. Returns `None` unless the statement is a query that reads nothing but pages.
+    #[must_use]
+    pub fn dependency_of(&self, statement: &mut Statement) -> Option<u64> {
+        statement.is_shareable_query().then(|| self.reads.latest())
     }
 
     /// Reads a page of the session's snapshot. Returns `false` if there is no such page.

@@ -146,6 +146,7 @@ impl Session {
         );
         if self.lock.is_some() {
             if let Some(transaction) = self.database.view().take() {
+                self.reads.note_commit(transaction.number);
                 submit(transaction);
             }
             self.versions

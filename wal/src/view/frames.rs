@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use bytes::Bytes;
 
+use super::origins::Origins;
 use super::spill::{Spill, SpillLocation};
 use super::unindexed::Unindexed;
 use super::{FRAME_HEADER_BYTES, FrameLocation, ViewError, WAL_HEADER_BYTES};
@@ -105,6 +106,7 @@ pub(super) struct Frames {
     /// While the open transaction rewrites the database: the pages that had frames before it.
     pub rewriting: Option<HashSet<u32>>,
     pub unindexed: Unindexed,
+    pub origins: Origins,
 }
 
 impl Frames {
@@ -185,6 +187,9 @@ impl Frames {
         let commits = slot.db_size() != 0;
         self.append(slot);
         if commits {
+            let has_first_page = self.open.contains_key(&1)
+                || self.unindexed.contains(self.open_from..usize::MAX, 1);
+            self.origins.commit(self.len - 1, has_first_page);
             self.keep_up_to(0);
             (self.unindexed).set_commit(self.open_from, Some(self.len - 1));
             self.open_from = self.len();
@@ -263,6 +268,7 @@ impl Frames {
         while self.len() > nth {
             if self.len() == self.open_from {
                 self.reopen();
+                self.origins.undo_commit();
                 commits += 1;
             }
             let Some(slot) = self.pop().filter(Slot::is_indexed) else {
@@ -347,6 +353,7 @@ impl Frames {
         self.forget_pages();
         self.image_bytes = 0;
         self.unindexed = Unindexed::default();
+        self.origins = Origins::default();
         if let Some(spill) = &mut self.spill {
             spill.clear();
         }

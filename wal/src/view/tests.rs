@@ -114,6 +114,49 @@ fn reads_back_across_borders() {
     assert_eq!(all[WAL_HEADER_BYTES..n], bytes);
 }
 
+#[test]
+fn a_frame_names_its_transaction_or_a_later_one() {
+    let view = view();
+    let frames = [
+        frame(1, 0, 1),
+        frame(2, 9, 1),
+        frame(3, 9, 2),
+        frame(4, 0, 3),
+        frame(5, 9, 3),
+        frame(6, 0, 4),
+    ];
+    view.write_at(at(1), &frames.concat()).unwrap();
+    let origins = |count: u64| {
+        (1..=count)
+            .map(|frame| view.origin_of(at(frame)))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        (origins(6), view.origin_of_first_page()),
+        (vec![1, 1, 2, 3, 3, 3], 1)
+    );
+    // The last commit is undone, and replaced by one with the first page.
+    view.write_at(at(4), &frame(1, 9, 5)).unwrap();
+    assert_eq!(
+        (origins(4), view.origin_of_first_page()),
+        (vec![1, 1, 2, 3], 3)
+    );
+    for nth in 5..200 {
+        view.write_at(at(nth), &frame(7, 9, 6)).unwrap();
+    }
+    let exact = [1].into_iter().chain(1..199);
+    assert!(
+        origins(199)
+            .into_iter()
+            .zip(exact)
+            .all(|(found, exact)| found == exact.max(198 - 63))
+    );
+    view.set_backfilled(view.take().unwrap().last_frame);
+    view.write_at(0, &[7; WAL_HEADER_BYTES]).unwrap();
+    view.write_at(at(1), &frame(2, 9, 1)).unwrap();
+    assert_eq!((origins(1), view.origin_of_first_page()), (vec![199], 0));
+}
+
 /// Offsets beyond 4 GiB work on 32-bit targets. All frames are for the same page, so the test needs little memory.
 #[test]
 fn reads_and_writes_beyond_4_gib() {

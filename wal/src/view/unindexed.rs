@@ -89,6 +89,10 @@ impl Pages {
 pub(super) struct Unindexed(VecDeque<Pages>);
 
 impl Unindexed {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns the slot of a page's latest image among the transactions that begin in `begun`, for a snapshot that
     /// consists of the first `frames` frames.
     pub fn locate(&self, begun: Range<usize>, page_no: u32, frames: usize) -> Option<u32> {

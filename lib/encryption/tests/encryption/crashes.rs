@@ -129,7 +129,7 @@ fn decrypt(disk: &FaultBackend, keys: &Keys) -> Result<(), Error> {
 /// Both directions complete whatever was interrupted.
 fn assert_resumable(disk: &FaultBackend, keys: &Keys) {
     let encrypted = disk.fork();
-    let layer = encrypt(&encrypted, keys).unwrap().layer(1 << 16).unwrap();
+    let layer = encrypt(&encrypted, keys).unwrap().file_layer().unwrap();
     assert_whole(&*layer.directory(Arc::new(encrypted.clone()), Layout::Records));
     for name in encrypted.list().unwrap() {
         assert!(

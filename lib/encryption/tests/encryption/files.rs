@@ -58,7 +58,6 @@ fn every_modified_byte_of_a_page_is_detected() {
     write(&*through(&disk, PAGES), "a", 0, &pattern(3 * 1024));
     let (file, mut page) = (through(&disk, PAGES).open("a", false).unwrap(), [0; 1024]);
     for byte in HEADER + PAGE..HEADER + 2 * PAGE {
-        // The page is in the cache.
         assert_eq!(file.read_at(1024, &mut page).unwrap(), 1024);
         disk.flip_bit("a", byte as u64 * 8);
         assert_eq!(

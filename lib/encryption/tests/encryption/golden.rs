@@ -37,7 +37,7 @@ fn format_1_is_readable() {
         assert_eq!(read(&disk, "pages").len(), HEADER + 2 * PAGE);
         assert_whole(
             &*keyring
-                .layer(1 << 16)
+                .file_layer()
                 .unwrap()
                 .directory(Arc::new(disk), Layout::Records),
         );

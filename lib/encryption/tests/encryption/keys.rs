@@ -121,7 +121,7 @@ fn a_new_data_key_does_not_make_a_corrupt_page_authentic() {
         .unwrap();
     assert_ne!(new.data_key_id(), old.data_key_id());
     let directory = new
-        .layer(1 << 16)
+        .file_layer()
         .unwrap()
         .directory(Arc::new(disk.clone()), PAGES);
     let (file, mut page) = (directory.open("pages", false).unwrap(), [0; 1024]);

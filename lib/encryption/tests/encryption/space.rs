@@ -90,7 +90,7 @@ fn a_new_data_key_is_undone_if_the_disk_has_filled_meanwhile() {
     let keyring = encrypt(&disk).unwrap();
     assert_eq!(keyring.data_key_id(), old.data_key_id());
     let directory = keyring
-        .layer(0)
+        .file_layer()
         .unwrap()
         .directory(Arc::new(disk), Layout::Records);
     assert_whole(&*directory);

@@ -86,6 +86,11 @@ impl CommitWatermark {
         self.committed.load(Ordering::Acquire) >= number
     }
 
+    #[cfg(test)]
+    pub(crate) fn waiting(&self) -> usize {
+        self.state.lock().waiting.len()
+    }
+
     /// Records that the transactions up to `number` are committed.
     pub(crate) fn advance(&self, number: u64) {
         let mut due = Vec::new();

@@ -56,7 +56,7 @@ fn keyring(directory: &Path, keys: &Keys) -> Result<Option<Keyring>, Error> {
 /// Returns the layer of a directory as it is, encrypted or not.
 pub(crate) fn unlock(directory: &Path, key: &KeySource) -> Result<Layer, Error> {
     let found = keyring(directory, &key.load().map_err(failed(directory))?)?;
-    let layer = found.map_or(Ok(Layer::default()), |it| it.layer(0));
+    let layer = found.map_or(Ok(Layer::default()), |it| it.file_layer());
     layer.map_err(failed(directory))
 }
 
@@ -74,7 +74,7 @@ struct Conversion {
 impl Conversion {
     fn begin(directory: &Path, key: &KeySource, check: Check) -> Result<Self, Error> {
         let keys = key.load().map_err(failed(directory))?;
-        if let Some(Ok(layer)) = keyring(directory, &keys)?.map(|it| it.layer(0)) {
+        if let Some(Ok(layer)) = keyring(directory, &keys)?.map(|it| it.file_layer()) {
             let path = directory.to_owned();
             check(&DataDirectory { path, layer })?;
         }
@@ -101,7 +101,7 @@ impl Conversion {
 
     /// The keyring, if the directory is encrypted and no conversion is unfinished.
     fn settled(&self) -> Option<&Keyring> {
-        self.keyring.as_ref().filter(|it| it.layer(0).is_ok())
+        self.keyring.as_ref().filter(|it| it.file_layer().is_ok())
     }
 
     /// Returns the files to convert. Fails if one is out of reach, because it would be left without its key.
@@ -202,11 +202,7 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// Encrypts the directory if there is a key. A wrong or missing key changes nothing.
-    pub(crate) fn apply(
-        &self,
-        directory: &Path,
-        cache_bytes: impl Fn() -> usize,
-    ) -> Result<(Layer, Option<Encryption>), Error> {
+    pub(crate) fn apply(&self, directory: &Path) -> Result<(Layer, Option<Encryption>), Error> {
         let Some(key) = &self.key else {
             return require_plain(directory).map(|()| (Layer::default(), None));
         };
@@ -244,7 +240,7 @@ impl Settings {
                 "the directory keeps its cipher; to change it, stop the node and run `ferrolite encrypt`"
             );
         }
-        let layer = keyring.layer(cache_bytes()).map_err(failed(directory))?;
+        let layer = keyring.file_layer().map_err(failed(directory))?;
         let encryption = Encryption {
             directory: directory.to_owned(),
             key: key.clone(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{ClientSession, ExecutionMode};
 use crate::scheduling::erased::boxed;
 use crate::sessions::commit_wait::CommitWait;
+use crate::sessions::statements::CachedStatement;
 
 /// The state of the transaction after a statement.
 #[derive(Debug, Clone, Copy)]
@@ -15,7 +16,25 @@ pub(crate) enum Ending {
     Unsettled,
 }
 
+impl Ending {
+    /// Shortens the wait of a query that has this [dependency](ClientSession::dependency_of).
+    pub(super) fn at_most(self, dependency: Option<u64>) -> Self {
+        match (self, dependency) {
+            (Self::Settled(wait), Some(number)) if !wait.changed => Self::Settled(CommitWait {
+                number: number.min(wait.number),
+                ..wait
+            }),
+            _ => self,
+        }
+    }
+}
+
 impl ClientSession {
+    /// The last transaction that can have affected a query that has just succeeded, if that is known and may save a wait.
+    pub(super) fn dependency_of(&self, cached: &mut CachedStatement) -> Option<u64> {
+        (!self.database.is_settled()).then(|| self.sql.dependency_of(&mut cached.statement))?
+    }
+
     /// Submits a transaction that the engine has committed, and returns its number. Blocks if it is large.
     fn settle(&mut self) -> Option<u64> {
         let mut submitted = None;

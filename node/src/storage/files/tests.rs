@@ -12,7 +12,13 @@ const COUNT: u8 = 20;
 fn files_on(disk: &FaultBackend) -> Files {
     let mark = Arc::new(CheckpointMark::open(&MemBackend::new()).unwrap());
     let directory = Directory::on(Arc::new(disk.clone()), Path::new("databases"));
-    Files::new(directory, 512, mark, Capacity::of_files(UNUSED))
+    Files::new(
+        directory,
+        512,
+        mark,
+        Capacity::of_files(UNUSED),
+        PageCache::new(1 << 20, true),
+    )
 }
 
 fn name(number: u8) -> String {

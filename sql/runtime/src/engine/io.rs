@@ -24,6 +24,7 @@ use limbo_core::{
 };
 use parking_lot::Mutex;
 
+use super::dependencies::DatabaseReads;
 use super::environment::Environment;
 use super::reader;
 use super::savepoints::{self, Writer};
@@ -114,6 +115,7 @@ pub struct EngineIo {
     /// What the commit of the open transaction will need, once it has [spilled](super::spills).
     pub commit_charge: Arc<Mutex<Option<Charge>>>,
     pub writer: Arc<Writer>,
+    pub reads: Arc<DatabaseReads>,
     platform: ScratchIo,
     /// Replaces the platform's time and random numbers.
     environment: Option<Arc<dyn Environment>>,
@@ -131,6 +133,7 @@ impl EngineIo {
             path,
             registry_path: format!("{REGISTERED}{}", OPENED.fetch_add(1, Ordering::Relaxed)),
             platform: ScratchIo::new(file.layer().clone())?,
+            reads: Arc::new(DatabaseReads::new(Arc::clone(&view))),
             file,
             view,
             gate: Arc::default(),
@@ -168,6 +171,7 @@ impl EngineIo {
         Arc::new(MainFile {
             file: Arc::clone(&self.file),
             gate: Arc::clone(&self.gate),
+            reads: Arc::clone(&self.reads),
             view: Arc::clone(&self.view),
         })
     }
@@ -202,6 +206,7 @@ impl IO for EngineIo {
                 view: Arc::clone(&self.view),
                 commit_charge: Arc::clone(&self.commit_charge),
                 writer: Arc::clone(&self.writer),
+                reads: Arc::clone(&self.reads),
             }))
         } else if path.starts_with(REGISTERED) {
             // The engine opens the file before it searches its registry, and the WAL only if that search fails.
@@ -263,6 +268,7 @@ impl IO for EngineIo {
 struct MainFile {
     file: Arc<PageFile>,
     gate: Arc<Gate>,
+    reads: Arc<DatabaseReads>,
     view: Arc<WalView>,
 }
 
@@ -274,9 +280,10 @@ impl MainFile {
             self.view
                 .read_unindexed(page_no, || reader::last_frame(&self.view), bytes);
         if is_unindexed.map_err(|error| from_view(&error))? {
+            self.reads.note(self.view.commits());
             return Ok(bytes.len());
         }
-        let read = self.view.read_if_open(|| self.file.read_at(pos, bytes));
+        let read = self.view.read_if_open(|| self.file.read_cached(pos, bytes));
         let read = read
             .map_err(|error| from_view(&error))?
             .map_err(|error| from_io(&error, "read of the database file"))?;
@@ -341,6 +348,7 @@ impl File for MainFile {
 struct WalFile {
     view: Arc<WalView>,
     writer: Arc<Writer>,
+    reads: Arc<DatabaseReads>,
     commit_charge: Arc<Mutex<Option<Charge>>>,
 }
 
@@ -360,6 +368,7 @@ impl File for WalFile {
             .view
             .read_in_snapshot(pos, last_frame, buffer.buf().as_mut_slice())
             .map_err(|error| failed(&c, from_view(&error)))?;
+        self.reads.note(self.view.origin_of(pos));
         account_for(&c)?;
         c.complete(count(n)?);
         Ok(c)

@@ -7,7 +7,7 @@
 //! - Beyond that, all active sessions get an equal share, as far as memory remains.
 //! - The session that holds its database's write lock gets as much as a single session would, because a transaction
 //!   that does not fit spills its pages repeatedly.
-//! - A session whose pages no other session invalidates may be [enlarged](Share::enlarge) to a quarter of the limit.
+//! - A session whose pages no other session invalidates may be [enlarged](Share::enlarge) to half of the limit.
 //! - A session that has been idle for a while releases its pages and does not count
 //!   until it is used again.
 //!
@@ -41,7 +41,7 @@ const SORT_BYTES: RangeInclusive<u64> = 512 << 10..=4 << 20;
 /// The guaranteed cache size of a session that writes, in KiB. It equals the default of a single session.
 const WRITER_KIB: usize = 2000;
 /// An enlarged cache may take this fraction of the limit.
-const ENLARGED_FRACTION: u64 = 4;
+const ENLARGED_FRACTION: u64 = 2;
 /// Every `EVICTION_INTERVAL` statements, one page in `EVICTED_FRACTION` is evicted.
 const EVICTION_INTERVAL: usize = 256;
 const EVICTED_FRACTION: usize = 16;

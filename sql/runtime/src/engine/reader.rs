@@ -12,10 +12,13 @@ use std::sync::Arc;
 use ferrolite_wal::view::WalView;
 use limbo_core::{Connection, LimboError, Statement, StepResult};
 
+use super::dependencies::SessionReads;
+
 /// For a session with attached databases, the connection that holds a snapshot of each database.
 pub type Readers = Arc<[(Arc<WalView>, Arc<Connection>)]>;
 
 enum Reader {
+    Session(Arc<SessionReads>),
     One(Arc<Connection>),
     Several(Readers),
     /// A checkpoint reads each frame as it was written.
@@ -41,6 +44,18 @@ pub fn enter(connection: &Arc<Connection>) -> Scope {
     Scope(CURRENT.replace(Some(Reader::One(Arc::clone(connection)))))
 }
 
+/// Attributes the reads of this thread to a session and its connection.
+pub fn enter_session(session: &Arc<SessionReads>) -> Scope {
+    Scope(CURRENT.replace(Some(Reader::Session(Arc::clone(session)))))
+}
+
+pub(super) fn with_session(inspect: impl FnOnce(Option<&SessionReads>)) {
+    CURRENT.with_borrow(|reader| match reader {
+        Some(Reader::Session(session)) => inspect(Some(session)),
+        _ => inspect(None),
+    });
+}
+
 /// Attributes the reads of each database to its connection.
 pub fn enter_all(readers: Readers) -> Scope {
     Scope(CURRENT.replace(Some(Reader::Several(readers))))
@@ -60,6 +75,7 @@ pub fn leave() -> Scope {
 pub(super) fn last_frame(view: &Arc<WalView>) -> Option<u64> {
     let last_frame = |connection: &Connection| Some(connection.wal_state().ok()?.max_frame);
     CURRENT.with_borrow(|reader| match reader.as_ref()? {
+        Reader::Session(session) => last_frame(&session.connection),
         Reader::One(connection) => last_frame(connection),
         Reader::Several(readers) => {
             let readers = of_view(readers, view).filter(|it| it.get_pager().holds_read_lock());
@@ -85,6 +101,7 @@ fn of_view<'a>(
 pub(super) fn writer(view: &Arc<WalView>) -> Option<Arc<Connection>> {
     let writes = |it: &&Arc<Connection>| it.get_pager().holds_write_lock();
     CURRENT.with_borrow(|reader| match reader.as_ref()? {
+        Reader::Session(session) => Some(&session.connection).filter(writes).cloned(),
         Reader::One(connection) => Some(connection).filter(writes).cloned(),
         Reader::Several(readers) => of_view(readers, view).find(writes).cloned(),
         Reader::Checkpoint => None,

@@ -1,0 +1,63 @@
+//! Which transaction wrote what a reader sees. All answers are upper bounds in terms of [`WalView::commits`].
+
+use std::collections::VecDeque;
+
+use super::frames::Frames;
+use super::{WAL_HEADER_BYTES, WalView};
+
+/// The frames of this many transactions are told apart. Earlier frames count as those of the oldest of them.
+const RECENT_COMMITS: usize = 64;
+
+#[derive(Debug, Default)]
+pub(super) struct Origins {
+    /// The indexes of the latest commit frames, ascending.
+    commits: VecDeque<usize>,
+    /// No committed frame after this index has the first page.
+    first_page: Option<usize>,
+}
+
+impl Origins {
+    pub fn commit(&mut self, nth: usize, has_first_page: bool) {
+        if self.commits.len() == RECENT_COMMITS {
+            self.commits.pop_front();
+        }
+        self.commits.push_back(nth);
+        if has_first_page {
+            self.first_page = self.first_page.max(Some(nth));
+        }
+    }
+
+    pub fn undo_commit(&mut self) {
+        self.commits.pop_back();
+    }
+}
+
+impl WalView {
+    /// Returns the number of a transaction that is no earlier than the one that wrote the page at offset `pos`.
+    #[must_use]
+    pub fn origin_of(&self, pos: u64) -> u64 {
+        let at = pos.checked_sub(WAL_HEADER_BYTES as u64);
+        let nth = at.and_then(|at| self.frame_at(at));
+        let frames = self.frames.lock();
+        match nth {
+            // An unindexed page may have been read instead of the frame.
+            Some((nth, _)) if frames.unindexed.is_empty() => self.origin_of_frame(&frames, nth),
+            _ => self.commits(),
+        }
+    }
+
+    /// Like [`origin_of`](Self::origin_of), for the latest image of the first page. That page changes with the schema, the size of
+    /// the database and the values in its header.
+    #[must_use]
+    pub fn origin_of_first_page(&self) -> u64 {
+        let frames = self.frames.lock();
+        let nth = frames.origins.first_page;
+        nth.map_or(0, |nth| self.origin_of_frame(&frames, nth))
+    }
+
+    fn origin_of_frame(&self, frames: &Frames, nth: usize) -> u64 {
+        let commits = &frames.origins.commits;
+        let from_own = commits.len() - commits.partition_point(|commit| *commit < nth);
+        self.commits() - from_own.saturating_sub(1) as u64
+    }
+}
