@@ -38,7 +38,6 @@ use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::chains;
 use ferrolite_sql_syntax::ast::properties::{self};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -127,12 +126,7 @@ impl Visitor for JoinOrder<'_> {
 
     /// Top-down: the conditions that are pushed into a subquery determine its first table.
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for cte in select.with.iter_mut().flat_map(|with| &mut with.ctes) {
-            if TableReferences::within(&mut cte.select, self.push.schema)?.of(&cte.tbl_name) == 0 {
-                let whole = sources::estimate(&mut cte.select, &self.push, &self.ctes)?;
-                self.ctes.insert(cte.tbl_name.as_str().to_owned(), whole);
-            }
-        }
+        sources::estimate_ctes(select, &self.push, &mut self.ctes)?;
         let is_limited = select.limit.is_some();
         properties::sorted_members(select).try_for_each(|(one, order_by)| {
             self.one(one, order_by.map_or(&[], |it| it.as_slice()), is_limited)

@@ -9,7 +9,8 @@
 //! SQLite materializes it when the first row reaches it. The engine does so before anything else, or again for each row
 //! if it expects few rows. The EXISTS contains the tables that the join [is known to start with](super::join_order),
 //! and stops at their first row, so it reads nothing that the join would not read. A subquery that the join starts with
-//! is also materialized for this purpose, restricted by the conditions on it.
+//! is also materialized for this purpose, restricted by the conditions on it. Conversely, a join of several tables is skipped if a
+//! subquery that follows them is empty.
 //!
 //! A subquery is left in place if it is correlated, if the join reaches it at most once, or if a client's WITH is in
 //! scope, which may be recursive. Names must be [qualified](super::qualify_names), and no longer are afterwards.
@@ -132,17 +133,20 @@ impl<'s> Materialize<'s> {
             }
             is_asked = has_rows(from, &known);
         }
-        for (join, _) in from
-            .joins
-            .iter_mut()
-            .zip(built)
-            .filter(|(_, is_built)| *is_built)
-        {
-            let own = about(&known, &[&join.table]).filter(|_| !properties::is_left(join.operator));
+        for (nth, (join, is_built)) in from.joins.iter_mut().zip(built).enumerate() {
+            let Some(look) = self.independent(&mut join.table)?.filter(|_| is_built) else {
+                continue;
+            };
+            let is_inner = !properties::is_left(join.operator);
+            let own = about(&known, &[&join.table]).filter(|_| is_inner);
             made.extend(build(
                 &mut join.table,
                 properties::both(is_asked.clone(), own),
             ));
+            if is_inner && nth > 0 && !is_repeated && !look.defines && !look.volatile {
+                let has_rows = exists([(*join.table).clone()], None);
+                *where_clause = properties::both(Some(has_rows), where_clause.take());
+            }
         }
         if is_fixed && from.joins.len() < MAX_TABLES {
             from.joins.insert(first_built, seemingly_many());
@@ -238,12 +242,18 @@ fn has_rows(from: &mut FromClause, known: &[(Expr, ExprProperties)]) -> Option<B
     });
     let first: Vec<&SelectTable> = first.map(|(table, _)| &*table).collect();
     let own = about(known, &first)?;
+    Some(exists(first.into_iter().cloned(), Some(own)))
+}
+
+fn exists(
+    tables: impl IntoIterator<Item = SelectTable>,
+    condition: Option<Box<Expr>>,
+) -> Box<Expr> {
     let any = ResultColumn::Expr(
         Box::new(Expr::Literal(Literal::Numeric("1".to_owned()))),
         None,
     );
-    let rows = query(any, first.into_iter().cloned(), Some(own));
-    Some(Box::new(Expr::Exists(Box::new(rows))))
+    Box::new(Expr::Exists(Box::new(query(any, tables, condition))))
 }
 
 /// Returns the conjunction of the conditions that refer only to these tables.

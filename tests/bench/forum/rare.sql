@@ -86,3 +86,5 @@ SELECT a.id, a.name, count(p.id) n FROM person a LEFT JOIN post p ON p.author = 
 SELECT count(*) FROM person, json_each(settings) j WHERE j.value = 77
 -- @ update-from-groups
 UPDATE person SET active = g.n FROM (SELECT author, count(*) n FROM post GROUP BY author) g WHERE g.author = person.id
+-- @ update-from-few-groups
+UPDATE post SET score = g.n FROM (SELECT post, count(*) n FROM comment WHERE id < 500 GROUP BY post) g WHERE g.post = post.id

@@ -49,6 +49,8 @@ const INSERT: f64 = 25.0;
 const PROBE: f64 = 2.0;
 /// The engine uses a hash join after this many rows even without statistics.
 const HASHED_ROWS: f64 = 1000.0;
+/// A table of which conditions leave less than this share is the better one to hash.
+const HASHED_SHARE: f64 = 0.5;
 
 /// A cost, and the number of rows produced.
 #[derive(Debug, Default, Clone, Copy)]
@@ -196,11 +198,17 @@ impl<'j> Plan<'j> {
     }
 
     /// Whether the engine knows better how to join a table for which there is no index. That is so unless statistics
-    /// give the sizes of the tables, a search leaves few rows before that table, or the engine could only scan it.
+    /// give the sizes of the tables, a search or a condition leaves few rows before that table, or the engine could only scan it.
     pub(super) fn lacks_index(&self) -> bool {
         let mut inner = self.steps.iter().filter(|step| !step.source.is_left);
         let starts_with_search = self.steps.first().is_some_and(|step| !step.by.is_empty());
+        // The engine hashes the earlier table. It ignores the conditions when it chooses that one itself.
+        let hashes_few_rows = matches!(&self.steps[..], [first, second, later @ ..]
+            if first.source.is_table() && first.each.rows < first.source.whole().rows * HASHED_SHARE
+                && second.source.is_table() && second.built > 0.0
+                && !later.iter().any(|it| it.source.is_table() && it.built > 0.0));
         !starts_with_search
+            && !hashes_few_rows
             && !(1..self.steps.len()).any(|nth| self.would_be_scanned(nth))
             && inner.any(|it| it.source.is_table() && it.built > 0.0 && !it.source.has_statistics())
     }

@@ -6,6 +6,7 @@ use std::collections::{HashMap, HashSet};
 use ferrolite_sql_syntax::ast::chains;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
+use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{
     Expr, FromClause, JoinConstraint, JoinOperator, OneSelect, Operator, Select, SelectTable,
@@ -476,6 +477,17 @@ fn of_source(terms: &[(Set, Term)], bit: Set) -> Vec<Term> {
 fn is_json_function(function: &str) -> bool {
     let mut names = ["json_each", "json_tree"].into_iter();
     names.any(|name| name.eq_ignore_ascii_case(function))
+}
+
+/// Adds the estimates for the common table expressions of a query, except recursive ones.
+pub(super) fn estimate_ctes(query: &mut Select, push: &PushDown<'_>, ctes: &mut Ctes) -> Result {
+    for cte in query.with.iter_mut().flat_map(|with| &mut with.ctes) {
+        if TableReferences::within(&mut cte.select, push.schema)?.of(&cte.tbl_name) == 0 {
+            let whole = estimate(&mut cte.select, push, ctes)?;
+            ctes.insert(cte.tbl_name.as_str().to_owned(), whole);
+        }
+    }
+    Ok(())
 }
 
 /// Estimates one run of a subquery.

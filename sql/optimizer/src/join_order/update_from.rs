@@ -11,8 +11,12 @@
 //!
 //! The first step may search by an implied equality, such as `book.shelf = 7` from `loan.shelf = 7` and the join. That
 //! is added, and the written one is hidden from the engine, which would otherwise start with its table.
+//!
+//! The engine would rather scan a table and index a subquery than look up the subquery's rows in that table. The subquery's side of
+//! such an equality is therefore hidden.
 
 use ferrolite_sql_syntax::ast::equivalence::is_same;
+use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::{chains, properties};
@@ -22,7 +26,7 @@ use turso_parser::ast::{
 };
 
 use super::cost::{Plan, Step};
-use super::sources::{Ctes, Join, Source};
+use super::sources::{self, Ctes, Join, Source};
 use super::terms::{Term, Test};
 use super::{as_source, indexed_by};
 use crate::affinity::Tables;
@@ -109,7 +113,9 @@ fn indexes(
         return Ok(Vec::new());
     };
     let push = PushDown::new(&tables, schema, None);
-    let Some(mut join) = Join::of(&mut query.body.select, &push, &Ctes::new())? else {
+    let mut ctes = Ctes::new();
+    sources::estimate_ctes(query, &push, &mut ctes)?;
+    let Some(mut join) = Join::of(&mut query.body.select, &push, &ctes)? else {
         return Ok(Vec::new());
     };
     let may_add = condition.is_some();
@@ -128,6 +134,13 @@ fn indexes(
         return Ok(Vec::new());
     }
     if let Some(condition) = condition {
+        if let OneSelect::Select {
+            where_clause: Some(qualified),
+            ..
+        } = &query.body.select
+        {
+            hide_subqueries(&plan, qualified, condition, &tables);
+        }
         add_implied(&plan, condition);
     }
     let index = |source: &Source| {
@@ -135,6 +148,37 @@ fn indexes(
         indexed_by(step.key, schema)
     };
     Ok(join.sources.iter().map(index).collect())
+}
+
+/// Keeps the engine from indexing the subqueries whose values a plan looks up in tables. `qualified` is `condition` with the names of the plan.
+fn hide_subqueries(plan: &Plan<'_>, qualified: &Expr, condition: &mut Expr, tables: &Tables) {
+    let steps = || plan.steps.iter();
+    let is_of_subquery = |it: &Expr| matches!(it, Expr::Qualified(name, _) if steps().any(|it| !it.source.is_table() && it.source.name == name.as_str()));
+    let qualified = chains::terms(qualified.clone(), Operator::And);
+    let mut terms = chains::terms(condition.clone(), Operator::And);
+    let mut is_changed = false;
+    for (term, qualified) in terms.iter_mut().zip(&qualified) {
+        let qualified = unwrapped(qualified);
+        let mut keys = steps().flat_map(|step| &step.by);
+        if let Some((one, other)) = properties::sides(qualified)
+            && keys.any(|key| key.condition == *qualified)
+            && is_of_subquery(one) != is_of_subquery(other)
+            && tables.compare_equally(one, other)
+            && let Some((left, right)) = properties::sides(unwrapped(term))
+        {
+            let (hidden, key) = if is_of_subquery(one) {
+                (left, right)
+            } else {
+                (right, left)
+            };
+            let hidden = properties::not_indexed(hidden.clone());
+            *term = Expr::Binary(Box::new(key.clone()), Operator::Equals, Box::new(hidden));
+            is_changed = true;
+        }
+    }
+    if let Some(rewritten) = chains::chain(terms, Operator::And).filter(|_| is_changed) {
+        *condition = rewritten;
+    }
 }
 
 /// Whether a term is an equality with a constant.
