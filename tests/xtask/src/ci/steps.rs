@@ -142,7 +142,7 @@ pub const STEPS: &[Step] = &[
     step("rolling upgrade",           Slow,     Alone,     TestBuild, "tests/faults/upgrade/run"),
     step("sqlx",                      Slow,     Alone,     TestBuild, r#"products/sqlx/tests/run --all "$FERROLITE""#),
     step("release build without C",   Slow,     Alone,     Nothing,   "without_c env CARGO_PROFILE_RELEASE_LTO=off cargo build --quiet --locked --release -p ferrolite -p ferrolite-c"),
-    step("Python from git",           Slow,     Alone,     Nothing,   "without_c env CARGO_PROFILE_RELEASE_LTO=off products/python/tests/from-git"),
+    step("Python from git",           Slow,     Alone,     Nothing,   "without_c products/python/tests/from-git"),
     step("limits",                    Slow,     Alone,     Release,   "tests/faults/limits/run"),
     step("large database",            Slow,     Alone,     Release,   "tests/faults/limits/large-database 100 400"),
     step("slow links",                Slow,     Alone,     Release,   "tests/faults/slow-links/run"),
