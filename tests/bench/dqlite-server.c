@@ -2,14 +2,30 @@
  *
  *     dqlite-server serve --id N --address HOST:PORT --data-dir DIR [anything else]
  *
- * Node 1 bootstraps a cluster, others wait until a client adds them. All settings are dqlite's defaults.
+ * Node 1 bootstraps a cluster, others wait until a client adds them. All settings are dqlite's defaults, except that its
+ * sockets have TCP_NODELAY. Without that option, some of its responses wait 44 ms for a delayed acknowledgement.
  */
 #include <dqlite.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+/* Replaces the C library's function for dqlite and libuv. Accepted connections inherit the option. */
+int socket(int domain, int type, int protocol)
+{
+	int descriptor = syscall(SYS_socket, domain, type, protocol), on = 1;
+	if (descriptor >= 0 && (domain == AF_INET || domain == AF_INET6)) {
+		setsockopt(descriptor, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+	}
+	return descriptor;
+}
 
 static const char *option(int count, char **words, const char *name)
 {

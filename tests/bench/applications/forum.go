@@ -42,5 +42,6 @@ CREATE TRIGGER count_replies AFTER INSERT ON post BEGIN UPDATE topic SET replies
 			})
 		}
 	},
-	check: "SELECT (SELECT sum(replies) FROM topic) = (SELECT count(*) FROM post)",
+	portable: true,
+	check:    "SELECT (SELECT sum(replies) FROM topic) = (SELECT count(*) FROM post)",
 }

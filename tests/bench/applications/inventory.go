@@ -72,5 +72,6 @@ CREATE VIEW instance_setting(project, node, name, key, value) AS SELECT p.name, 
 			})
 		}
 	},
-	check: "SELECT (SELECT count(*) FROM setting) = 8 * (SELECT count(*) FROM instance)",
+	portable: true,
+	check:    "SELECT (SELECT count(*) FROM setting) = 8 * (SELECT count(*) FROM instance)",
 }

@@ -76,5 +76,6 @@ CREATE TABLE payment(district INTEGER, customer INTEGER, amount INTEGER, at TEXT
 				WHERE l.district = ? AND l.orders >= ? AND l.orders < ? AND s.quantity < 15`, district, next-20, next)
 		}
 	},
-	check: "SELECT (SELECT sum(ytd) FROM district) = (SELECT sum(paid) FROM customer) AND (SELECT sum(next_order) FROM district) = (SELECT count(*) FROM orders)",
+	portable: true,
+	check:    "SELECT (SELECT sum(ytd) FROM district) = (SELECT sum(paid) FROM customer) AND (SELECT sum(next_order) FROM district) = (SELECT count(*) FROM orders)",
 }
