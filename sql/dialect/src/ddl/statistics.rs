@@ -3,6 +3,8 @@
 //! The engine writes them in lowercase, and replaces only the rows that it finds under those names. The names are
 //! therefore converted to lowercase for the duration of the statement.
 //!
+//! The engine does not load new statistics in a transaction, so the session's schema gets them here.
+//!
 //! DROP TABLE and DROP INDEX delete the rows of their object, which the engine would keep.
 
 use std::cell::Cell;
@@ -62,7 +64,7 @@ pub(super) fn analyze<T>(
         .filter(|row| row.kind != "trigger" && row.name.bytes().any(|it| it.is_ascii_uppercase()))
         .map(|row| ((row.database(), row.name.to_ascii_lowercase()), row.name))
         .collect();
-    if names.is_empty() {
+    if names.is_empty() && connection.get_auto_commit() {
         return act();
     }
     begun(connection, "BEGIN IMMEDIATE", || {
@@ -70,13 +72,53 @@ pub(super) fn analyze<T>(
         let done = act();
         if !connection.get_auto_commit() {
             respell(connection, &names, str::to_owned)?;
+            if done.is_ok() {
+                load(connection)?;
+            }
         }
         done
     })
 }
 
+/// Replaces the statistics in the connection's schema with those of `sqlite_stat1`.
+fn load(connection: &Arc<Connection>) -> Result {
+    let schema = connection.current_schema();
+    if schema.get_btree_table(MAIN, "sqlite_stat1").is_none() {
+        return Ok(());
+    }
+    drop(schema);
+    let rows = {
+        let _nested = Nested::part(connection);
+        // The dialect adjusts this query, like the engine's own.
+        let mut query = connection.prepare("SELECT tbl, idx, stat FROM sqlite_stat1")?;
+        query.run_collect_rows()?
+    };
+    connection.with_schema_mut(|schema| {
+        schema.analyze_stats.tables.clear();
+        for row in &rows {
+            let [Value::Text(table), index, Value::Text(numbers)] = row.as_slice() else {
+                continue;
+            };
+            let numbers = numbers.as_str().split_whitespace();
+            let mut numbers = numbers.map_while(|it| it.parse::<u64>().ok());
+            let table = schema.analyze_stats.table_stats_mut(MAIN, table.as_str());
+            match index {
+                Value::Text(index) => {
+                    let index = table.index_stats_mut(index.as_str());
+                    index.total_rows = numbers.next();
+                    index.avg_rows_per_distinct_prefix = numbers.collect();
+                }
+                _ => table.row_count = numbers.next(),
+            }
+        }
+    })
+}
+
 /// Replaces each of the names in the statistics with what `spell` returns for its written form.
 fn respell(connection: &Arc<Connection>, names: &Names, spell: fn(&str) -> String) -> Result {
+    if names.is_empty() {
+        return Ok(());
+    }
     let objects = all_rows(connection)?;
     let tables = objects.iter().filter(|row| row.name == "sqlite_stat1");
     for (table, column) in tables.flat_map(|table| [(table, "tbl"), (table, "idx")]) {

@@ -270,3 +270,36 @@ fn a_column_that_equals_one_letter_has_few_values() {
         ],
     );
 }
+
+#[test]
+fn a_session_uses_its_statistics_wherever_analyze_has_run() {
+    for (table, analyze) in [
+        ("job", "ANALYZE"),
+        ("Job", "ANALYZE"),
+        ("job", "BEGIN IMMEDIATE\nANALYZE"),
+        ("job", "BEGIN IMMEDIATE\nANALYZE job\nCOMMIT"),
+        (
+            "Job",
+            "SAVEPOINT s\nANALYZE\nCREATE TABLE later(a)\nRELEASE s",
+        ),
+    ] {
+        let (_directory, _database, mut session) = open();
+        let script = format!(
+            "CREATE TABLE {table}(queue, state, worker)
+            INSERT INTO job SELECT 1, iif(value % 1000, 'done', 'new'), value FROM generate_series(1, 5000)
+            CREATE INDEX by_worker ON job(worker)
+            CREATE INDEX new_jobs ON job(worker) WHERE state = 'new'
+            CREATE INDEX by_queue ON job(queue)
+            {analyze}"
+        );
+        for sql in script.lines() {
+            run(&mut session, sql).unwrap();
+        }
+        for condition in ["worker = 7", "state = 'new'"] {
+            let sql = format!("SELECT count(*) FROM job WHERE queue = 1 AND {condition}");
+            let mut statement = session.prepare(&sql).unwrap().unwrap();
+            while session.step(&mut statement).unwrap() == Step::Row {}
+            assert!(statement.instructions() < FEW, "{sql} after {analyze}");
+        }
+    }
+}
