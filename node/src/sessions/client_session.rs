@@ -63,7 +63,8 @@ pub(crate) struct ClientSession {
     shared_reads: SharedReads,
     streak: Streak,
     /// The engine's session.
-    pub(crate) sql: Session,
+    /// Boxed, because it changes places with that of a shared reader for each query that runs there.
+    pub(crate) sql: Box<Session>,
     pub(super) statements: Statements,
     /// Tests assert that a statement has reached its route.
     pub(super) taken_routes: Routes,
@@ -214,7 +215,7 @@ impl ClientSession {
             shared_reads: SharedReads::default(),
             streak: Streak::default(),
             database,
-            sql,
+            sql: Box::new(sql),
             statements: Statements::new(&handle.store.memory.prepared),
             memory: SessionMemory::new(&handle.store.memory.account),
             taken_routes: Routes::NONE,

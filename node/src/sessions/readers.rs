@@ -49,7 +49,7 @@ struct Current(Mutex<Weak<Readers>>);
 /// An engine session without client state, and its compiled queries.
 #[derive(Debug)]
 pub(super) struct Reader {
-    pub(super) sql: Session,
+    pub(super) sql: Box<Session>,
     positions: HashMap<Arc<str>, usize>,
     queries: Vec<Query>,
     programs: Holder,
@@ -59,7 +59,7 @@ pub(super) struct Reader {
 /// A query as it is compiled for a reader.
 #[derive(Debug)]
 pub(super) struct Query {
-    pub(super) statement: Statement,
+    pub(super) statement: Box<Statement>,
     pub(super) shape: Option<ColumnInfo>,
     charge: ProgramCharge,
 }
@@ -116,7 +116,7 @@ impl Reader {
         let sql = database.connect()?;
         params::control(&sql, SET_CACHE_SIZE)?;
         Ok(Box::new(Self {
-            sql,
+            sql: Box::new(sql),
             positions: HashMap::new(),
             queries: Vec::new(),
             programs,
@@ -130,7 +130,7 @@ impl Reader {
         &mut self,
         sql: &Arc<str>,
         allowance: u64,
-    ) -> Option<(&mut Session, &mut Query)> {
+    ) -> Option<(&mut Box<Session>, &mut Query)> {
         if self.programs.has_excess() {
             self.clear();
         }
@@ -161,7 +161,7 @@ impl Reader {
         let position = self.queries.len();
         self.positions.insert(Arc::clone(sql), position);
         self.queries.push(Query {
-            statement,
+            statement: Box::new(statement),
             shape: None,
             charge,
         });

@@ -53,7 +53,7 @@ pub(crate) enum Cost {
 /// A compiled statement and its metadata.
 #[derive(Debug)]
 pub(crate) struct CachedStatement {
-    pub(crate) statement: Statement,
+    pub(crate) statement: Box<Statement>,
     /// The SQL of this statement, without any following statements.
     pub(crate) sql: Arc<str>,
     /// The SQL by which the cache finds it. That may end in blanks and comments.
@@ -80,7 +80,7 @@ impl CachedStatement {
             key: None,
             is_repeated: false,
             sql,
-            statement,
+            statement: Box::new(statement),
             shape: None,
             cost: Cost::Unknown,
             own_runs: 0,
@@ -101,7 +101,7 @@ impl CachedStatement {
     /// Prepares the statement again, to free the values that the engine retains from its last run.
     pub(super) fn renew(&mut self, session: &Session) {
         if let Ok(Some(statement)) = session.prepare(&self.sql) {
-            self.statement = statement;
+            *self.statement = statement;
         }
     }
 

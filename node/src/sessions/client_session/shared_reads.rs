@@ -102,7 +102,12 @@ impl ClientSession {
         result
     }
 
-    fn exchange(&mut self, cached: &mut CachedStatement, sql: &mut Session, query: &mut Query) {
+    fn exchange(
+        &mut self,
+        cached: &mut CachedStatement,
+        sql: &mut Box<Session>,
+        query: &mut Query,
+    ) {
         swap(&mut self.sql, sql);
         swap(&mut cached.statement, &mut query.statement);
         swap(&mut cached.shape, &mut query.shape);
