@@ -51,6 +51,10 @@ impl WalView {
     #[must_use]
     pub fn origin_of_first_page(&self) -> u64 {
         let frames = self.frames.lock();
+        if frames.header.is_none() {
+            // The view may be closed, and have forgotten transactions that are lost.
+            return self.commits();
+        }
         let nth = frames.origins.first_page;
         nth.map_or(0, |nth| self.origin_of_frame(&frames, nth))
     }

@@ -155,6 +155,8 @@ fn a_frame_names_its_transaction_or_a_later_one() {
     view.write_at(0, &[7; WAL_HEADER_BYTES]).unwrap();
     view.write_at(at(1), &frame(2, 9, 1)).unwrap();
     assert_eq!((origins(1), view.origin_of_first_page()), (vec![199], 0));
+    view.close();
+    assert_eq!((origins(1), view.origin_of_first_page()), (vec![199], 199));
 }
 
 /// Offsets beyond 4 GiB work on 32-bit targets. All frames are for the same page, so the test needs little memory.
