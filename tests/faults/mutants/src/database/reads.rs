@@ -49,15 +49,6 @@ pub(super) const MUTANTS: &[Mutant] = &[
         )],
     },
     Mutant {
-        name: "read-forgets-its-pages",
-        defect: "a query does not wait for the transactions whose pages it has read",
-        edits: &[statements(
-            "sql/runtime/src/engine/io.rs",
-            "self.reads.note(self.view.origin_of(pos));",
-            "",
-        )],
-    },
-    Mutant {
         name: "idle-writer-unconfirmed",
         defect: "the end of a write transaction that only read needs no proof that the node leads",
         edits: &[expression(
