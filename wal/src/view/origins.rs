@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::frames::Frames;
 use super::{WAL_HEADER_BYTES, WalView};
 
-/// The frames of this many transactions are told apart. Earlier frames count as those of the oldest of them.
+/// The number of recent transactions whose frames are distinguished. Earlier frames are attributed to the oldest of them.
 const RECENT_COMMITS: usize = 64;
 
 #[derive(Debug, Default)]
