@@ -2,9 +2,9 @@
 //!
 //! A migration turns foreign keys off, copies a table, and drops the original. Many HTTP clients give each statement a session of its own,
 //! so that the PRAGMA is lost and DROP TABLE would run the ON DELETE actions. The setting cannot outlive its session, because the next one
-//! may be another client's. It therefore applies to one statement only: the DROP TABLE of a table whose copy the same user has created since.
-//! Any other DROP TABLE of that user is refused if it would change another table. So is that of a table with a copy, if an earlier leader may
-//! have received the PRAGMA.
+//! may be another client's. It therefore applies to one statement only: the DROP TABLE of a table that has been copied since, with one of these
+//! steps on the PRAGMA's own connection. A client with a pool may have other connections, so any other DROP TABLE of that user is refused if it
+//! would change another table. So is that of a table with a copy, if an earlier leader may have received the PRAGMA.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::failure::Failure;
 use crate::sessions::internal_queries::query;
 
-/// How long a lost PRAGMA counts, unless its user turns foreign keys on again.
+/// How long a lost PRAGMA counts, unless its connection turns foreign keys on again.
 const LIFETIME: Duration = Duration::from_secs(3600);
 const MAX_LOST: usize = 1024;
 /// The memory for the names of the tables that were created after a lost PRAGMA.
@@ -43,8 +43,10 @@ struct LostPragma {
     database: String,
     sender: Permit,
     at: Instant,
-    /// The latest tables that the sender has created since, in lower case.
-    created: Vec<String>,
+    /// The user has turned foreign keys on since, on a connection that may be another client's.
+    may_have_ended: bool,
+    /// The latest tables that the user has created since, in lower case, and whether this connection has created or filled them.
+    created: Vec<(String, bool)>,
 }
 
 impl LostPragma {
@@ -52,6 +54,18 @@ impl LostPragma {
         self.database == session.database.name
             && self.sender.has_sender_of(&session.permit)
             && self.at.elapsed() < LIFETIME
+    }
+
+    fn is_of(&self, session: &PooledSession) -> bool {
+        self.sender.has_connection_of(&session.permit) && self.applies_to(session)
+    }
+
+    fn note_created(&mut self, table: String, is_own: bool) {
+        self.created.push((table, is_own));
+        let bytes = |it: &(String, bool)| size_of_val(it) + it.0.len();
+        while self.created.iter().map(bytes).sum::<usize>() > MAX_CREATED_BYTES {
+            self.created.remove(0);
+        }
     }
 }
 
@@ -64,21 +78,26 @@ pub(super) struct Dropped {
     table: String,
     /// Its own session has tried to turn foreign keys off, which has no effect in a transaction.
     has_own_pragma: bool,
-    /// The tables that were created after a lost PRAGMA. `None` without one.
-    created: Option<Vec<String>>,
+    /// The user has a lost PRAGMA, and has not turned foreign keys on since.
+    has_lost_pragma: bool,
+    /// The user has a lost PRAGMA that may have ended.
+    had_lost_pragma: bool,
+    /// The tables that the sender of a lost PRAGMA is known to have created since.
+    created: Vec<String>,
 }
 
 impl Rebuilds {
     pub(super) fn close(&self, session: &PooledSession, intent: Intent) {
         if intent == Intent::OffUnused {
             let mut lost = self.0.lock();
-            let earlier = lost.iter().position(|it| it.applies_to(session));
+            let earlier = lost.iter().position(|it| it.is_of(session));
             let earlier = earlier.and_then(|nth| lost.remove(nth));
             lost.truncate(MAX_LOST);
             lost.push_front(LostPragma {
                 database: session.database.name.clone(),
                 sender: session.permit.clone(),
                 at: Instant::now(),
+                may_have_ended: false,
                 created: earlier.map(|it| it.created).unwrap_or_default(),
             });
         }
@@ -107,11 +126,24 @@ impl Rebuilds {
             } else {
                 Intent::On
             };
-            self.0.lock().retain(|it| is_off || !it.applies_to(session));
+            self.0.lock().retain_mut(|it| {
+                it.may_have_ended |= !is_off && it.applies_to(session);
+                is_off || !it.is_of(session)
+            });
             return None;
         }
         if *intent == Intent::OffUnused {
             *intent = Intent::Off;
+        }
+        if first.is("INSERT") {
+            let mut lost = self.0.lock();
+            let lost = lost.iter_mut().find(|it| it.is_of(session))?;
+            for name in words.take(6) {
+                for (table, is_own) in &mut lost.created {
+                    *is_own |= table.eq_ignore_ascii_case(&name.value());
+                }
+            }
+            return None;
         }
         let is_drop = first.is("DROP");
         if !is_drop && !first.is("CREATE") || !words.next()?.is("TABLE") || *intent == Intent::On {
@@ -120,21 +152,27 @@ impl Rebuilds {
         let name = words.take_while(|it| !it.is("(") && !it.is("AS")).last()?;
         let table = name.value().to_ascii_lowercase();
         let mut lost = self.0.lock();
-        let lost = lost.iter_mut().find(|it| it.applies_to(session));
-        let created = lost.map(|it| &mut it.created);
+        let lost = lost.iter_mut().filter(|it| it.applies_to(session));
         if is_drop {
-            return Some(Dropped {
+            let mut dropped = Dropped {
                 table,
                 has_own_pragma: *intent == Intent::Off,
-                created: created.cloned(),
-            });
+                has_lost_pragma: false,
+                had_lost_pragma: false,
+                created: Vec::new(),
+            };
+            for it in lost {
+                dropped.had_lost_pragma = true;
+                dropped.has_lost_pragma |= !it.may_have_ended;
+                let own = it
+                    .created
+                    .iter()
+                    .filter(|(_, is_own)| *is_own || it.is_of(session));
+                dropped.created.extend(own.map(|(table, _)| table.clone()));
+            }
+            return Some(dropped);
         }
-        let created = created?;
-        created.push(table);
-        let bytes = |name: &String| size_of::<String>() + name.len();
-        while created.iter().map(bytes).sum::<usize>() > MAX_CREATED_BYTES {
-            created.remove(0);
-        }
+        lost.for_each(|it| it.note_created(table.clone(), it.is_of(session)));
         None
     }
 }
@@ -151,8 +189,8 @@ impl Dropped {
 
     async fn decide(&self, database: &mut ClientDatabase) -> Result<bool, Failure> {
         let since_change = database.handle.time_since_leader_change();
-        let has_lost_pragma = self.created.is_some();
-        let may_have_lost_pragma = has_lost_pragma || since_change.is_some_and(|it| it < LIFETIME);
+        let may_have_lost_pragma =
+            self.had_lost_pragma || since_change.is_some_and(|it| it < LIFETIME);
         if !may_have_lost_pragma && !self.has_own_pragma {
             return Ok(false);
         }
@@ -168,8 +206,8 @@ impl Dropped {
         };
         let has_copy = copies().next().is_some();
         let is_rebuild = self.has_own_pragma && (has_copy || may_have_lost_pragma)
-            || copies().any(|copy| self.created.iter().flatten().any(|it| it == copy));
-        if !is_rebuild && !has_copy && !has_lost_pragma
+            || copies().any(|copy| self.created.contains(copy));
+        if !is_rebuild && !has_copy && !self.has_lost_pragma
             || query(database, "PRAGMA foreign_keys", Vec::new()).await? == [[Value::Integer(0)]]
         {
             return Ok(false);

@@ -34,6 +34,19 @@ const checks = {
     assert.deepEqual(rows.slice(0, 4).map((row) => row.x), values.slice(0, 4));
     assert.deepEqual(new Uint8Array(rows[4].x), values[4]);
   },
+  async "a table rebuild, statement by statement"() {
+    await client.executeMultiple(`CREATE TABLE shelf(id INTEGER PRIMARY KEY); CREATE TABLE jar(shelf REFERENCES shelf ON DELETE CASCADE);
+      INSERT INTO shelf VALUES (1); INSERT INTO jar VALUES (1)`);
+    await client.execute("PRAGMA foreign_keys=OFF");
+    for (let round = 0; round < 10; round++) {
+      await client.execute("CREATE TABLE __new_shelf(id INTEGER PRIMARY KEY)");
+      await client.execute('INSERT INTO "__new_shelf" SELECT id FROM shelf');
+      await client.execute("DROP TABLE shelf");
+      await client.execute("ALTER TABLE __new_shelf RENAME TO shelf");
+    }
+    await client.execute("PRAGMA foreign_keys=ON");
+    assert.equal((await client.execute("SELECT * FROM jar")).rows.length, 1);
+  },
   async "a batch is one transaction"() {
     const broken = client.batch(["INSERT INTO v(x) VALUES (7)", "INSERT INTO nowhere VALUES (1)"], "write");
     await assert.rejects(broken, /no such table: nowhere/);

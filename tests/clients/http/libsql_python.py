@@ -37,6 +37,26 @@ def statements_and_transactions():
     assert other.execute("SELECT count(*) FROM t").fetchone() == (2,)
 
 
+def a_failed_commit():
+    connection, other = connect(SERVERS[1]), connect(SERVERS[0])
+    connection.execute("CREATE TABLE child(parent REFERENCES t DEFERRABLE INITIALLY DEFERRED)")
+    connection.commit()
+    connection.execute("INSERT INTO child VALUES (7)")
+    calls = [connection.commit, lambda: connection.execute("INSERT INTO child VALUES (1)"), connection.commit]
+    for call, expected in zip(calls, ["FOREIGN KEY", "STREAM_EXPIRED", "STREAM_EXPIRED"], strict=True):
+        try:
+            call()
+        except ValueError as error:
+            assert expected in str(error), error
+        else:
+            raise AssertionError(f"no {expected} error")
+    connection.rollback()
+    connection.execute("INSERT INTO child VALUES (2)")
+    assert other.execute("SELECT * FROM child").fetchall() == []
+    connection.commit()
+    assert other.execute("SELECT * FROM child").fetchall() == [(2,)]
+
+
 def a_large_result():
     connection = connect(SERVERS[2])
     rows = connection.execute(
@@ -102,7 +122,7 @@ def sqlalchemy():
     assert sa.inspect(engine).get_table_names() == ["author", "book"]
 
 
-for check in (statements_and_transactions, another_leader, a_large_result, sqlalchemy):
+for check in (statements_and_transactions, a_failed_commit, another_leader, a_large_result, sqlalchemy):
     name = "libsql for python: " + check.__name__.replace("_", " ")
     try:
         check()

@@ -109,6 +109,7 @@ async fn resume(
             stream.session.renew(permit);
             stream.session.begin_request(attempt);
             stream.may_have_committed = false;
+            stream.commit_error = None;
             stream.continues_transaction = stream.session.in_transaction();
             return Ok(*stream);
         }
@@ -178,12 +179,25 @@ async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refus
     let streams = Arc::clone(&service.streams);
     let body = body::produce(&service.memory, move |mut out| async move {
         out.push(r#"{"results":["#);
-        let mut is_open = true;
+        let (mut is_open, mut has_asked_state, mut is_lost) = (true, false, false);
         for (nth, request) in pipeline.requests.into_iter().enumerate() {
             if nth > 0 {
                 out.push(",");
             }
             is_open = !matches!(request, Request::Close);
+            // libSQL's Rust and Python clients close the stream with each commit, and would send the next statements in
+            // autocommit mode while they report a transaction. They keep the baton only if `close` fails.
+            if !is_open
+                && has_asked_state
+                && let Some(error) = &stream.commit_error
+            {
+                out.push(r#"{"type":"error","error":"#);
+                error.write(out.text());
+                out.push("}");
+                is_lost = true;
+                continue;
+            }
+            has_asked_state = matches!(request, Request::GetAutocommit);
             let answered = stream.answer(request, &mut out).await;
             answered.map_err(|refusal| stream.abort(refusal))?;
             let kept = out.hold().await;
@@ -199,8 +213,13 @@ async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refus
             streams.keep(baton, stream, permit, delivery);
         } else {
             // Dropped before the client sees the response, so that the write lock is already free.
+            let baton = is_lost.then(|| stream.baton(Loss::Transaction));
+            let baton = baton.transpose().map_err(|refusal| stream.abort(refusal))?;
             drop(stream);
-            out.push("null");
+            match baton {
+                Some(baton) => json::text(out.text(), &baton),
+                None => out.push("null"),
+            }
         }
         out.push(r#","base_url":null}"#);
         Ok(out)

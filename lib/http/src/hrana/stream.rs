@@ -52,6 +52,8 @@ pub(crate) struct Stream<S> {
     is_aborted: bool,
     /// The last statement was a commit with such a failure.
     has_failed_commit: bool,
+    /// The error of the last statement, if that has failed to commit a transaction of an earlier request.
+    pub(super) commit_error: Option<StreamError>,
     /// This stream replaces an expired one that had written.
     pub(super) has_lost_counts: bool,
     /// The open transaction was begun with `BEGIN READONLY`.
@@ -75,6 +77,7 @@ impl<S: Session> Stream<S> {
             left: Loss::Nothing,
             is_aborted: false,
             has_failed_commit: false,
+            commit_error: None,
             has_lost_counts: false,
             only_reads: false,
             script: ScriptProgress::new(false),
@@ -197,6 +200,9 @@ impl<S: Session> Stream<S> {
                 let was_aborted =
                     was_in_transaction && ran.is_err() && !self.session.in_transaction();
                 self.has_failed_commit = was_aborted && baton::is_control(text);
+                let failure = ran.as_ref().err().filter(|_| self.continues_transaction);
+                let failure = failure.filter(|_| Effect::of_first(text) == Effect::Commits);
+                self.commit_error = failure.cloned().map(StreamError::from);
                 self.is_aborted = was_aborted || self.is_aborted && !baton::is_control(text);
                 self.left = self.left.max(Loss::after(text));
                 let done = ran?;

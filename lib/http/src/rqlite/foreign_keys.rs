@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use super::request::Statements;
 use super::state::{State, Wrapping};
 use crate::forward::FORWARDED;
+use crate::permit::CONNECTION_ID;
 use crate::route::Target;
 
 const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-foreign-keys");
@@ -57,6 +58,7 @@ impl ForeignKeys {
 /// The settings of a connection.
 #[derive(Debug)]
 pub(crate) struct ConnectionSettings {
+    id: Option<HeaderValue>,
     are_off_by_default: bool,
     /// The scopes whose setting differs from the default.
     changed: Mutex<Vec<Scope>>,
@@ -65,18 +67,23 @@ pub(crate) struct ConnectionSettings {
 impl ConnectionSettings {
     pub(crate) fn new(are_off_by_default: bool) -> Self {
         Self {
+            id: getrandom::u64().ok().map(HeaderValue::from),
             are_off_by_default,
             changed: Mutex::default(),
         }
     }
 
-    /// Adds the setting to a request. Returns its scope, unless the request comes from a node that remembers the
+    /// Adds the setting and the connection's ID to a request. Returns its scope, unless the request comes from a node that remembers the
     /// setting itself.
     pub(crate) fn apply<B>(&self, target: &Target<'_>, request: &mut Request<B>) -> Option<Scope> {
         let headers = request.headers_mut();
         if headers.contains_key(FORWARDED) {
             return None;
         }
+        match &self.id {
+            Some(id) => headers.insert(CONNECTION_ID, id.clone()),
+            None => headers.remove(CONNECTION_ID),
+        };
         let scope = (
             target.database.to_string(),
             headers.get(AUTHORIZATION).cloned(),

@@ -114,7 +114,7 @@ impl AuthorizedRequest<'_> {
             database: self.database.to_owned(),
             rights: self.sender.rights,
             user: self.sender.user.clone(),
-            permit: self.permit.clone(),
+            permit: self.permit.for_request(&head.headers),
             parameters: self.parameters.clone(),
             delivery: head.extensions.get().cloned(),
             attempt: Attempt::of(&head.headers),

@@ -103,12 +103,6 @@ class LibsqlPython(Adapter):
 
         return libsql.connect(f"http://{self.path}/", isolation_level=None)
 
-    def commit(self):
-        # As in sqlite3, commit() sends nothing once a failure has ended the transaction.
-        if not self.db.in_transaction:
-            raise RuntimeError("the transaction was rolled back")
-        self.db.commit()
-
 
 class ReplicaPython(LibsqlPython):
     def connect(self):

@@ -38,6 +38,7 @@ use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body
 use self::dispatcher::Dispatcher;
 use crate::body::Body;
 use crate::erased::Caller;
+use crate::permit::CONNECTION_ID;
 use crate::refusal::Refusal;
 use crate::reply;
 use crate::service::{Client, Service};
@@ -53,7 +54,7 @@ pub(crate) struct Upgrade {
     connection: OnUpgrade,
     version: u8,
     database: String,
-    authorization: Option<HeaderValue>,
+    headers: HeaderMap,
 }
 
 /// Whether a header with a comma-separated list contains `item`.
@@ -103,7 +104,11 @@ pub(crate) fn accept(
     response.extensions_mut().insert(Upgrade {
         version: offered.map_or(1, |(_, version)| version),
         database: database.to_owned(),
-        authorization: headers.get(AUTHORIZATION).cloned(),
+        headers: [AUTHORIZATION, CONNECTION_ID]
+            .into_iter()
+            .filter_map(|name| Some((name.clone(), headers.get(name)?.clone())))
+            .chain([(super::retraction::HEADER, 1.into())])
+            .collect(),
         connection: hyper::upgrade::on(&mut request),
     });
     Ok(response)
@@ -128,12 +133,7 @@ impl Upgrade {
             service,
             caller,
             database: self.database,
-            headers: self
-                .authorization
-                .into_iter()
-                .map(|it| (AUTHORIZATION, it))
-                .chain([(super::retraction::HEADER, 1.into())])
-                .collect(),
+            headers: self.headers,
         };
         let mut dispatcher = Dispatcher::new(client, self.version, outbox.clone());
         {
