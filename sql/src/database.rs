@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use ferrolite_pager::PageFile;
 use ferrolite_sql_dialect as dialect;
-use ferrolite_sql_dialect::connections::{connect_with_statistics, options};
+use ferrolite_sql_dialect::connections::{connect, connect_with_statistics, options};
 use ferrolite_sql_dialect::{RewrittenSchemas, SessionContext};
 use ferrolite_sql_runtime::budget::Limits;
 use ferrolite_sql_runtime::context::functions::FunctionSet;
@@ -18,6 +18,7 @@ use ferrolite_sql_runtime::engine::environment::Environment;
 use ferrolite_sql_runtime::engine::first_page::ensure_first_page;
 use ferrolite_sql_runtime::engine::io::EngineIo;
 use ferrolite_sql_runtime::engine::page_caches::{Caches, Share};
+use ferrolite_sql_runtime::engine::pins::{Pin, Pins, Suspension};
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::engine::savepoints::{Savepoints, Writer};
 use ferrolite_sql_runtime::engine::write_lock::{WriteLock, WriteQueue};
@@ -45,6 +46,7 @@ pub struct Database {
     caches: Arc<Caches>,
     limits: Mutex<Limits>,
     functions: FunctionSet,
+    pins: Arc<Pins>,
     pub(crate) counters: sqlite_sequence::Changes,
     pub(crate) footprint: crate::session::Footprint,
 }
@@ -119,16 +121,43 @@ impl Database {
             Err(error) => Err(import_check::unusable(&io.file, &error)),
             running => running,
         };
-        Ok(Arc::new(Self {
+        Ok(Self::new(running, io, caches))
+    }
+
+    fn new(running: Result<Running, Error>, io: Arc<EngineIo>, caches: Arc<Caches>) -> Arc<Self> {
+        Arc::new(Self {
             running,
             io,
             write_queue: WriteQueue::new(),
             caches,
             limits: Mutex::default(),
             functions: FunctionSet::current(),
+            pins: Arc::default(),
             counters: sqlite_sequence::Changes::default(),
             footprint: crate::session::Footprint::default(),
-        }))
+        })
+    }
+
+    /// Returns a pin without a snapshot.
+    pub(crate) fn pin(&self) -> Result<Arc<Pin>, Error> {
+        let _functions = self.functions.enter();
+        let connection = connect(self.engine()?).map_err(|error| self.explain(error))?;
+        Ok((self.pins).add(self.reads_of(&connection), Arc::clone(self.view())))
+    }
+
+    /// Opens another engine on the snapshot of `pin`.
+    pub(crate) fn open_private(&self, pin: &Arc<Pin>) -> Result<Arc<Self>, Error> {
+        let _functions = self.functions.enter();
+        let io = Arc::new(self.io.private(Arc::clone(pin))?);
+        let private = Self::new(Ok(Running::start(&io)?), io, Arc::clone(&self.caches));
+        private.set_limits(self.limits());
+        Ok(private)
+    }
+
+    /// Suspends the snapshots of [private engines](Self::connect_private). Those that overlap would otherwise keep the log view from
+    /// ever [restarting](Self::restart_wal).
+    pub fn suspend_snapshots(&self) -> Suspension<'_> {
+        self.pins.suspend()
     }
 
     /// Sets whether new names are stored in the schema in lower case, because a node of the cluster
@@ -391,7 +420,8 @@ impl Database {
     /// Returns whether [`close`](Self::close) was called.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.io.view.while_open(|| ()).is_err()
+        let view = self.io.pin.as_ref().map_or(&self.io.view, |pin| &pin.view);
+        view.while_open(|| ()).is_err()
     }
 
     /// Converts an engine error, or returns [`Error::Closed`] if closing the database was its cause.

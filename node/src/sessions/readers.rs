@@ -3,7 +3,8 @@
 //! The engine gives each session its own page cache, and empties all of them after each commit. With many clients, each
 //! cache is small, holds the same pages as the others, and has left the processor's cache when its client returns. A
 //! client's session therefore borrows a [`Reader`] for such a query. There is at most one for each network thread, and
-//! it has a larger cache.
+//! it has a larger cache. If memory allows, it also has a [private engine](Database::connect_private), in which a commit evicts only the
+//! pages that it has changed.
 //!
 //! This is invisible to clients. Only an autocommit query that
 //! [does not depend on its session](ferrolite_sql::Statement::is_shareable_query) is eligible, and its snapshot and commit
@@ -19,7 +20,6 @@ use std::thread::{self, ThreadId};
 use ferrolite_sql::{Database, Error, Session, Statement};
 use parking_lot::Mutex;
 
-use super::params;
 use super::statements::program_bytes;
 use super::values::ColumnInfo;
 use crate::databases::live::LiveDatabase;
@@ -28,7 +28,7 @@ use crate::scheduling::erased::boxed;
 use crate::scheduling::prepared_memory::{Holder, PreparedMemory, ProgramCharge};
 
 /// The largest page cache of a reader. The node's limit for all caches also applies.
-const SET_CACHE_SIZE: &str = "PRAGMA cache_size = -8192";
+const CACHE_KIB: u32 = 8192;
 /// The capacity of a reader's statement cache.
 const MAX_STATEMENTS: usize = 128;
 /// A full statement cache is emptied after this many misses. Until then, other queries run in their own sessions, so that
@@ -113,8 +113,11 @@ impl Readers {
 
 impl Reader {
     fn connect(database: &Arc<Database>, programs: Holder) -> Result<Box<Self>, Error> {
-        let sql = database.connect()?;
-        params::control(&sql, SET_CACHE_SIZE)?;
+        let private = database
+            .connect_private()
+            .or_else(|it| it.is_busy().then_some(None).ok_or(it));
+        let mut sql = private?.map_or_else(|| database.connect(), Ok)?;
+        sql.request_cache(CACHE_KIB);
         Ok(Box::new(Self {
             sql: Box::new(sql),
             positions: HashMap::new(),

@@ -14,6 +14,7 @@ mod execution;
 mod limits;
 pub(crate) mod migrate_without_rowid;
 mod preparation;
+mod private_engine;
 mod registration;
 mod reuse;
 mod rule_trace;
@@ -89,6 +90,7 @@ pub struct Session {
     versions: Versions,
     readers: Mutex<Option<reader::Readers>>,
     sources: Box<Mutex<attach::Sources>>,
+    private: Option<Box<private_engine::PrivateEngine>>,
     /// The session rewrites what an earlier release has stored.
     is_migrating: bool,
     /// The engine must not be called again.
@@ -130,6 +132,7 @@ impl Session {
             transaction: Box::default(),
             readers: Mutex::default(),
             sources: Box::default(),
+            private: None,
             is_migrating: false,
             abandoned: false,
         };
@@ -202,10 +205,14 @@ impl Session {
     }
 
     /// Returns the number of a transaction after which none can have affected the result of `statement`, which has just succeeded.
-    /// Transactions that were checkpointed do not count. Returns `None` unless the statement is a query that reads nothing but pages.
+    /// Transactions that were checkpointed do not count. Returns `None` if that is unknown.
     #[must_use]
     pub fn dependency_of(&self, statement: &mut Statement) -> Option<u64> {
-        statement.is_shareable_query().then(|| self.reads.latest())
+        match (&self.private, statement.is_shareable_query()) {
+            (Some(private), true) => Some(private.pin.reads.latest().min(private.commits)),
+            (Some(private), false) => Some(private.commits),
+            (None, is_shareable) => is_shareable.then(|| self.reads.latest()),
+        }
     }
 
     /// Reads a page of the session's snapshot. Returns `false` if there is no such page.

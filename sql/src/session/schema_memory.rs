@@ -83,6 +83,13 @@ impl Session {
         Ok(Some(charge.map_err(Exceeded::from)?))
     }
 
+    /// Returns the memory of another engine's copy of the main schema.
+    pub(super) fn schema_bytes(&self) -> Result<u64, Error> {
+        let _current = self.enter();
+        let rows = budget::unstoppable(|| schema_rows::rows(&self.connection, 0));
+        Ok(total(&rows.map_err(|error| self.database.explain(error))?))
+    }
+
     /// Returns the footprint after a statement that adds at most `bytes`.
     fn main_footprint(&self, bytes: u64, may_shrink: bool) -> Result<u64, LimboError> {
         let known = self.database.footprint.0.lock().filter(|it| it.is_close());

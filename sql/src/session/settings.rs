@@ -77,6 +77,14 @@ impl Session {
         self.connection.set_foreign_keys_enabled(is_on);
     }
 
+    /// Like `PRAGMA cache_size`.
+    pub fn request_cache(&mut self, kib: u32) {
+        self.change(Change {
+            name: settings::CACHE_SIZE,
+            value: -i64::from(kib),
+        });
+    }
+
     /// Returns `PRAGMA cache_size` in pages.
     #[must_use]
     pub fn max_cached_pages(&self) -> usize {

@@ -21,7 +21,7 @@ impl Session {
         let mut last_position = None;
         while error.is_busy() && !self.transaction.is_lost() {
             let position = self.connection.get_pager().wal_backfill_frame();
-            if last_position.replace(position) == Some(position) || !self.renew_snapshot() {
+            if last_position.replace(position) == Some(position) || !self.reopen_snapshot() {
                 break;
             }
             match self.step_admitted(statement, true) {
@@ -41,7 +41,7 @@ impl Session {
     }
 
     /// Replaces the snapshot with the current one, if both have the same content. Returns whether the session can now write.
-    fn renew_snapshot(&self) -> bool {
+    fn reopen_snapshot(&self) -> bool {
         let pager = self.connection.get_pager();
         if !pager.holds_read_lock() {
             return true;

@@ -189,7 +189,8 @@ impl Frames {
         if commits {
             let has_first_page = self.open.contains_key(&1)
                 || self.unindexed.contains(self.open_from..usize::MAX, 1);
-            self.origins.commit(self.len - 1, has_first_page);
+            let has_unindexed = self.unindexed.pages(self.open_from..usize::MAX) > 0;
+            (self.origins).commit(self.len - 1, has_first_page, has_unindexed);
             self.keep_up_to(0);
             (self.unindexed).set_commit(self.open_from, Some(self.len - 1));
             self.open_from = self.len();

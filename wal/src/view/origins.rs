@@ -1,8 +1,9 @@
 //! Which transaction wrote what a reader sees. All answers are upper bounds in terms of [`WalView::commits`].
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
-use super::frames::Frames;
+use super::frames::{Frames, Slot};
 use super::{WAL_HEADER_BYTES, WalView};
 
 /// The number of recent transactions whose frames are distinguished. Earlier frames are attributed to the oldest of them.
@@ -14,10 +15,15 @@ pub(super) struct Origins {
     commits: VecDeque<usize>,
     /// No committed frame after this index has the first page.
     first_page: Option<usize>,
+    /// The commits from this index on have a frame for each page that they have changed.
+    listed_from: usize,
 }
 
 impl Origins {
-    pub fn commit(&mut self, nth: usize, has_first_page: bool) {
+    pub fn commit(&mut self, nth: usize, has_first_page: bool, has_unindexed: bool) {
+        if has_unindexed {
+            self.listed_from = self.listed_from.max(nth + 1);
+        }
         if self.commits.len() == RECENT_COMMITS {
             self.commits.pop_front();
         }
@@ -57,6 +63,22 @@ impl WalView {
         }
         let nth = frames.origins.first_page;
         nth.map_or(0, |nth| self.origin_of_frame(&frames, nth))
+    }
+
+    /// Returns the pages that differ between the snapshots with `frames.start` and `frames.end` frames, if they are known. The WAL
+    /// must not have restarted since it had this `sequence` number.
+    #[must_use]
+    pub fn changed_pages(&self, sequence: u32, frames: Range<u64>) -> Option<Vec<u32>> {
+        let range = usize::try_from(frames.start).ok()?..usize::try_from(frames.end).ok()?;
+        let frames = self.frames.lock();
+        let is_known = frames.header?.get(12..16)? == sequence.to_be_bytes()
+            && frames.origins.listed_from <= range.start
+            && range.start <= range.end;
+        is_known.then(|| {
+            range
+                .map(|nth| frames.get(nth).map(Slot::page_no))
+                .collect()
+        })?
     }
 
     fn origin_of_frame(&self, frames: &Frames, nth: usize) -> u64 {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ferrolite_sql::{Error, Session};
 
 use super::ClientSession;
+use crate::scheduling::erased::boxed;
 use crate::sessions::readers::{Query, Reader, Readers};
 use crate::sessions::route::Route;
 use crate::sessions::statements::CachedStatement;
@@ -44,6 +45,7 @@ impl ClientSession {
             return run(self, cached);
         };
         let result = self.run_in(&mut reader, cached, run);
+        reader.sql.release_snapshot();
         if let Some(readers) = &self.shared_reads.readers {
             readers.put_back(reader);
         }
@@ -55,12 +57,21 @@ impl ClientSession {
             self.shared_reads.readers = Readers::of(&self.database);
         }
         let readers = self.shared_reads.readers.as_ref()?;
-        let reader = readers.take();
-        if reader.is_none() {
-            let memory = &self.handle.store.memory.prepared;
-            readers.grow(&self.database.sql, memory, self.handle.workers);
+        if let Some(mut reader) = readers.take() {
+            match reader.sql.renew_snapshot() {
+                Ok(true) => return Some(reader),
+                Ok(false) => drop(tokio::spawn(boxed(
+                    self.handle.workers.run(move || drop(reader)),
+                ))),
+                Err(_) => {
+                    readers.put_back(reader);
+                    return None;
+                }
+            }
         }
-        reader
+        let memory = &self.handle.store.memory.prepared;
+        readers.grow(&self.database.sql, memory, self.handle.workers);
+        None
     }
 
     fn run_in<T>(

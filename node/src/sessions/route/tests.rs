@@ -85,22 +85,29 @@ impl Forced {
         thresholds.runs_before_sharing = 0;
         thresholds.eager_shapes = true;
         thresholds.sole_client_statements = u32::MAX;
-        let mut forced = Self {
+        Self {
             client,
             route,
             count: 0,
+        }
+    }
+
+    /// A reader connects in the background, also after a schema change.
+    async fn await_reader(&mut self) {
+        let text = Text::Sql {
+            sql: "SELECT 1".into(),
+            at: 0,
         };
-        // A reader connects in the background.
-        let connected = async {
-            while route == Route::Reader && std::mem::take(&mut forced.count) == 0 {
-                forced.run("SELECT 1", 1).await;
-                tokio::task::yield_now().await;
+        let client = &mut self.client;
+        while !client.in_transaction() && !client.session().unwrap().sql.has_private_state() {
+            client.session().unwrap().taken_routes = Routes::NONE;
+            client.exec(text.clone(), Vec::new()).await.unwrap();
+            let session = client.session().unwrap();
+            if session.taken_routes.has(Route::Reader) || session.sql.max_cached_pages() > 2048 {
+                break;
             }
-        };
-        tokio::time::timeout(Duration::from_secs(60), connected)
-            .await
-            .unwrap();
-        forced
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
     }
 
     async fn run(&mut self, sql: &str, runs: u64) -> Seen {
@@ -108,6 +115,14 @@ impl Forced {
             sql: sql.into(),
             at: 0,
         };
+        if self.route == Route::Reader
+            && self
+                .client
+                .begins_with(&text, &["select", "with", "values"])
+        {
+            let connected = tokio::time::timeout(Duration::from_secs(60), self.await_reader());
+            connected.await.unwrap();
+        }
         let client = &mut self.client;
         let is_ordinary = client.begins_with(
             &text,

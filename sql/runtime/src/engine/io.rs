@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use ferrolite_memory::Charge;
 use ferrolite_pager::PageFile;
 use ferrolite_pager::auto_vacuum::hide_pointer_map;
-use ferrolite_wal::view::{ViewError, WalView};
+use ferrolite_wal::view::{NoPages, ViewError, WalView};
 use limbo_core::io::{Clock, FileSyncType};
 use limbo_core::{
     Buffer, Completion, CompletionError, File, IO, LimboError, MonotonicInstant, OpenFlags,
@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 
 use super::dependencies::DatabaseReads;
 use super::environment::Environment;
+use super::pins::Pin;
 use super::reader;
 use super::savepoints::{self, Writer};
 use super::scratch_io::ScratchIo;
@@ -116,6 +117,8 @@ pub struct EngineIo {
     pub commit_charge: Arc<Mutex<Option<Charge>>>,
     pub writer: Arc<Writer>,
     pub reads: Arc<DatabaseReads>,
+    /// For a private engine, the snapshot that replaces the file.
+    pub pin: Option<Arc<Pin>>,
     platform: ScratchIo,
     /// Replaces the platform's time and random numbers.
     environment: Option<Arc<dyn Environment>>,
@@ -139,7 +142,18 @@ impl EngineIo {
             gate: Arc::default(),
             commit_charge: Arc::default(),
             writer: Arc::default(),
+            pin: None,
             environment,
+        })
+    }
+
+    /// Returns the I/O of a private engine. Its WAL accepts no page.
+    pub fn private(&self, pin: Arc<Pin>) -> Result<Self> {
+        let view = Arc::new(WalView::new(self.view.page_size(), 0, Box::new(NoPages)));
+        let (file, environment) = (Arc::clone(&self.file), self.environment.clone());
+        Ok(Self {
+            pin: Some(pin),
+            ..Self::new(self.path.clone(), file, view, environment)?
         })
     }
 
@@ -173,6 +187,7 @@ impl EngineIo {
             gate: Arc::clone(&self.gate),
             reads: Arc::clone(&self.reads),
             view: Arc::clone(&self.view),
+            pin: self.pin.clone(),
         })
     }
 }
@@ -270,6 +285,7 @@ struct MainFile {
     gate: Arc<Gate>,
     reads: Arc<DatabaseReads>,
     view: Arc<WalView>,
+    pin: Option<Arc<Pin>>,
 }
 
 impl MainFile {
@@ -304,9 +320,15 @@ impl File for MainFile {
     }
 
     fn pread(&self, pos: u64, c: Completion) -> Result<Completion> {
-        let read = self.read(pos, c.as_read().buf().as_mut_slice());
-        let n = read.map_err(|error| failed(&c, error))?;
-        account_for(&c)?;
+        let bytes = c.as_read().buf().as_mut_slice();
+        let n = match &self.pin {
+            // The shared engine's read charges the page.
+            Some(pin) => pin.read(pos, bytes).map_err(|error| failed(&c, error))?,
+            None => {
+                let n = self.read(pos, bytes).map_err(|error| failed(&c, error))?;
+                account_for(&c).map(|()| n)?
+            }
+        };
         c.complete(count(n)?);
         Ok(c)
     }

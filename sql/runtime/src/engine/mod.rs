@@ -6,6 +6,7 @@ pub mod first_page;
 pub mod io;
 pub mod packed;
 pub mod page_caches;
+pub mod pins;
 pub mod reader;
 pub mod savepoints;
 pub mod scratch_io;

@@ -18,10 +18,10 @@ use super::checkpoints::FilePages;
 use crate::support::{open, run};
 
 const CACHE_PAGES: u32 = 200;
-const SUMS: &str =
+pub(super) const SUMS: &str =
     "SELECT count(*), sum(id), sum(k), sum(length(body) * id), sum(unicode(body)) FROM t";
 
-fn fill(rows: u32) -> String {
+pub(super) fn fill(rows: u32) -> String {
     format!(
         "INSERT INTO t(k, body) SELECT value * 7919 % 10007, char(65 + value % 26) || hex(zeroblob(1500))
         FROM generate_series(1, {rows})"
@@ -29,14 +29,14 @@ fn fill(rows: u32) -> String {
 }
 
 /// A database whose view spills after four pages.
-struct Spilling {
+pub(super) struct Spilling {
     spill: Arc<dyn BackendFile>,
-    database: Arc<Database>,
+    pub(super) database: Arc<Database>,
     _directory: tempfile::TempDir,
 }
 
 impl Spilling {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
         let spill = MemBackend::new().open("spill", true).unwrap();
@@ -75,7 +75,7 @@ impl Spilling {
         frames.filter(is_indexed).count()
     }
 
-    fn restart(&self) -> bool {
+    pub(super) fn restart(&self) -> bool {
         let lock = self.database.write_queue().try_take();
         lock.is_some_and(|lock| self.database.restart_wal(&lock).unwrap())
     }

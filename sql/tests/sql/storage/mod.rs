@@ -6,6 +6,7 @@ mod large_commits;
 mod large_transactions;
 mod page_caches;
 mod pages;
+mod private_engines;
 mod random_workload;
 mod read_errors;
 mod vacuum;
