@@ -20,6 +20,7 @@ use ferrolite_sql_runtime::engine::io::EngineIo;
 use ferrolite_sql_runtime::engine::page_caches::{Caches, Share};
 use ferrolite_sql_runtime::engine::pins::{Pin, Pins, Suspension};
 use ferrolite_sql_runtime::engine::reader;
+use ferrolite_sql_runtime::engine::rowids::Reservations;
 use ferrolite_sql_runtime::engine::savepoints::{Savepoints, Writer};
 use ferrolite_sql_runtime::engine::write_lock::{WriteLock, WriteQueue};
 use ferrolite_sql_runtime::error::{Error, code};
@@ -47,6 +48,7 @@ pub struct Database {
     limits: Mutex<Limits>,
     functions: FunctionSet,
     pins: Arc<Pins>,
+    pub(crate) reservations: Arc<Reservations>,
     pub(crate) counters: sqlite_sequence::Changes,
     pub(crate) footprint: crate::session::Footprint,
 }
@@ -133,6 +135,7 @@ impl Database {
             limits: Mutex::default(),
             functions: FunctionSet::current(),
             pins: Arc::default(),
+            reservations: Arc::default(),
             counters: sqlite_sequence::Changes::default(),
             footprint: crate::session::Footprint::default(),
         })
@@ -152,6 +155,12 @@ impl Database {
         let private = Self::new(Ok(Running::start(&io)?), io, Arc::clone(&self.caches));
         private.set_limits(self.limits());
         Ok(private)
+    }
+
+    /// Returns whether a session has a [private engine](Self::connect_private).
+    #[must_use]
+    pub fn has_private_engines(&self) -> bool {
+        !self.pins.is_empty()
     }
 
     /// Suspends the snapshots of [private engines](Self::connect_private). Those that overlap would otherwise keep the log view from

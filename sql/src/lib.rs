@@ -81,8 +81,8 @@ pub use crate::deprecated::{Ticket, Turn, TurnLine};
 pub use crate::page_snapshot::PageSnapshot;
 pub use crate::rewriter::Rewriter;
 pub use crate::session::{
-    AttachedDatabase, ClientState, Columns, Counters, Session, Slice, Statement, Step,
-    parse_decimal,
+    AttachedDatabase, ClientState, Columns, Counters, Recording, Reservation, Session, Slice,
+    Statement, Step, parse_decimal,
 };
 pub use ferrolite_sql_dialect::pragma::{Pragma, Settings, pragma};
 pub use ferrolite_sql_functions::application::Functions;

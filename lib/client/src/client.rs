@@ -266,7 +266,16 @@ impl Client {
     /// # Errors
     /// Same as [`transaction`](Self::transaction).
     pub async fn transaction_with(&self, mode: TransactionMode) -> Result<Transaction<'static>> {
-        let mut call = mode.call();
+        self.begin_with(mode.sql(), mode).await
+    }
+
+    /// Begins a transaction with `sql`, which takes the write lock when `mode` does.
+    pub(crate) async fn begin_with(
+        &self,
+        sql: &str,
+        mode: TransactionMode,
+    ) -> Result<Transaction<'static>> {
+        let mut call = Call::execute(sql, Vec::new());
         let (session, first) = self.run(&mut call).await?;
         exec_result(&call, first)?;
         Ok(Transaction::new(

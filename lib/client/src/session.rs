@@ -228,7 +228,7 @@ impl Session {
     /// # Errors
     /// Same as [`transaction`](Self::transaction).
     pub async fn transaction_with(&mut self, mode: TransactionMode) -> Result<Transaction<'_>> {
-        let mut call = mode.call();
+        let mut call = Call::execute(mode.sql(), Vec::new());
         let first = self.run(&mut call).await?;
         exec_result(&call, first)?;
         Ok(Transaction::new(SessionRef::Borrowed(self), mode))

@@ -22,12 +22,11 @@ pub enum TransactionMode {
 }
 
 impl TransactionMode {
-    pub(crate) fn call(self) -> Call {
-        let sql = match self {
+    pub(crate) fn sql(self) -> &'static str {
+        match self {
             Self::Immediate => "BEGIN IMMEDIATE",
             Self::Deferred => "BEGIN",
-        };
-        Call::execute(sql, Vec::new())
+        }
     }
 }
 

@@ -85,11 +85,13 @@ pub(crate) fn next_rowid(store: &dyn Store, relation: &Arc<Relation>) -> Result<
         ceiling -= 1;
         Ok(true)
     })?;
-    Ok(if ceiling < i64::MAX {
-        unused.max(1)
-    } else {
-        unused
-    })
+    if ceiling < i64::MAX {
+        return Ok(unused.max(1));
+    }
+    match store.other_rowid(relation, unused) {
+        Some(other) if !exists(store, relation, other)? => Ok(other),
+        _ => Ok(unused),
+    }
 }
 
 /// Returns whether a row exists, without copying it.

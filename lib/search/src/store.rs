@@ -111,6 +111,11 @@ pub trait Store {
         Ok(())
     }
 
+    /// Returns the rowid that a new row of `relation` should have instead of `natural`, if any. It may be in use.
+    fn other_rowid(&self, _relation: &Relation, _natural: i64) -> Option<i64> {
+        None
+    }
+
     /// Returns a number that changes whenever this session writes to a table or rolls back. A cursor must then read
     /// the index's structure again and seek to its position.
     fn generation(&self) -> u64;

@@ -55,6 +55,67 @@ impl Control {
     }
 }
 
+/// Begins a transaction that does not hold the write lock.
+pub const BEGIN_CONCURRENT: &str = "BEGIN CONCURRENT";
+
+/// The strongest BEGIN that a connection turns into [`BEGIN_CONCURRENT`]. BEGIN EXCLUSIVE always takes the lock.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Concurrency {
+    /// None.
+    #[default]
+    Off,
+    /// BEGIN and BEGIN DEFERRED.
+    Deferred,
+    /// Also BEGIN IMMEDIATE.
+    Immediate,
+}
+
+impl Concurrency {
+    /// Parses a [name](Self::name), in any case, or a boolean.
+    pub fn parse(value: &str) -> Option<Self> {
+        match value.to_ascii_lowercase().as_str() {
+            "off" | "0" | "false" | "no" => Some(Self::Off),
+            "deferred" => Some(Self::Deferred),
+            "immediate" | "on" | "1" | "true" | "yes" => Some(Self::Immediate),
+            _ => None,
+        }
+    }
+
+    /// Parses the option `concurrent` or `concurrent=VALUE`. Returns `None` for another option, and an error with an invalid value.
+    pub fn of_option(option: &str) -> Option<Result<Self, String>> {
+        let value = match option.strip_prefix("concurrent")? {
+            "" => "on",
+            rest => rest.strip_prefix('=')?,
+        };
+        let invalid = || format!("concurrent must be off, deferred or immediate, not {value:?}");
+        Some(Self::parse(value).ok_or_else(invalid))
+    }
+
+    /// Returns the value of the setting.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Off => "off",
+            Self::Deferred => "deferred",
+            Self::Immediate => "immediate",
+        }
+    }
+
+    /// If this setting converts the first statement of `sql`, returns the offset after it.
+    pub fn converts(self, sql: &str) -> Option<usize> {
+        if self == Self::Off {
+            return None;
+        }
+        let mut tokens = Scanner::new(sql).skip_while(|it| it.is(";")).peekable();
+        tokens.next_if(|it| it.is("begin"))?;
+        tokens.next_if(|it| it.is("deferred") || self == Self::Immediate && it.is("immediate"));
+        tokens.next_if(|it| it.is("transaction"));
+        match tokens.next() {
+            Some(end) => end.is(";").then(|| end.end()),
+            None => Some(sql.len()),
+        }
+    }
+}
+
 /// The outcome of a statement in an aborted transaction, where no statement runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outcome {

@@ -96,7 +96,7 @@ pub(crate) struct LiveDatabase {
     /// Whether the database is closed because its engine has failed.
     has_failed: AtomicBool,
     /// See [`extension`](Self::extension).
-    extensions: [Extension; 2],
+    extensions: [Extension; 3],
     /// Predicts which transactions write after they have read.
     pub(crate) write_predictor: WritePredictor,
     pub(crate) usage: Usage,

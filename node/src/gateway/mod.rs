@@ -493,6 +493,7 @@ impl Connection {
                 "too many databases open on this connection",
             ));
         }
+        let concurrency = crate::sessions::staleness::concurrency_of_name(name)?;
         let (name, by_name) = Staleness::of_name(name)?;
         let staleness = Staleness::of_vfs(vfs)?.or(by_name);
         let options = OpenOptions {
@@ -504,6 +505,7 @@ impl Connection {
         };
         let mut database =
             ClientDatabase::open(&self.context.handle, options, Create::OnOpen).await?;
+        database.concurrency = concurrency;
         database.set_user(self.access.name().await);
         database.set_read_rights(Some(Arc::new(self.access.subject().clone())));
         database.client.is(self.access.description());

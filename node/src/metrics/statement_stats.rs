@@ -56,6 +56,8 @@ pub(crate) struct Entry {
     slow: Option<Duration>,
     calls: AtomicU64,
     errors: AtomicU64,
+    /// The concurrent transactions that have failed because this statement had another result in their replay.
+    conflicts: AtomicU64,
     total_nanos: AtomicU64,
     max_nanos: AtomicU64,
     rows_read: AtomicU64,
@@ -129,6 +131,7 @@ impl StatementTable {
             slow: self.slow,
             calls: AtomicU64::new(0),
             errors: AtomicU64::new(0),
+            conflicts: AtomicU64::new(0),
             total_nanos: AtomicU64::new(0),
             max_nanos: AtomicU64::new(0),
             rows_read: AtomicU64::new(0),
@@ -149,7 +152,18 @@ impl StatementTable {
                 .filter(|entry| entry.attached.is_empty() != has_attached)
                 .collect();
             called.sort_by_cached_key(|entry| Reverse(entry.total_nanos.load(Relaxed)));
-            top.extend(called.into_iter().take(LISTED).cloned());
+            // A conflict costs its whole transaction, however quick its statement is.
+            let others = called
+                .iter()
+                .skip(LISTED)
+                .filter(|it| it.conflicts.load(Relaxed) > 0);
+            top.extend(
+                called
+                    .iter()
+                    .take(LISTED)
+                    .chain(others.take(LISTED))
+                    .map(|it| Arc::clone(it)),
+            );
         }
         top
     }
@@ -195,11 +209,16 @@ impl Entry {
             "sql": self.statement.text,
             "calls": self.calls.load(Relaxed),
             "errors": self.errors.load(Relaxed),
+            "conflicts": self.conflicts.load(Relaxed),
             "total_micros": self.total_nanos.load(Relaxed) / 1000,
             "max_micros": self.max_nanos.load(Relaxed) / 1000,
             "rows_read": self.rows_read.load(Relaxed),
             "scans": self.scans.load(Relaxed),
         })
+    }
+
+    pub(crate) fn count_conflict(&self) {
+        self.conflicts.fetch_add(1, Relaxed);
     }
 
     /// Counts a call, and logs it if it was slow.

@@ -19,6 +19,7 @@
 mod aborted;
 mod attachments;
 mod compilation;
+mod concurrent;
 mod deletion;
 mod eviction;
 mod execution;
@@ -39,7 +40,7 @@ use std::time::Duration;
 
 use ferrolite_memory::Charge;
 use ferrolite_sql::{ClientState, Functions};
-use ferrolite_sql_text::transaction::Savepoints;
+use ferrolite_sql_text::transaction::{Concurrency, Savepoints};
 use ferrolite_users::Level;
 use ferrolite_wire::{ErrorCode, outcome};
 
@@ -77,6 +78,8 @@ pub(crate) struct ClientDatabase {
     pub(crate) client: Arc<Client>,
     /// Whether reads may be [stale](super::stale).
     pub(super) staleness: Option<Staleness>,
+    /// The forms of BEGIN that start a [concurrent] transaction.
+    pub(crate) concurrency: Concurrency,
     /// The client's access level.
     pub(crate) level: Level,
     /// The user name that the change feed reports for the client's writes.
@@ -388,7 +391,8 @@ impl ClientDatabase {
             }
             Setting::Set(staleness) => self.set_staleness(staleness),
             Setting::Delete => self.delete_with_commit()?,
-            Setting::Get => {}
+            Setting::Concurrency(Some(concurrency)) => self.concurrency = concurrency,
+            Setting::Get | Setting::Concurrency(None) => {}
         }
         Ok(Some((setting, end)))
     }

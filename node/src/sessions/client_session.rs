@@ -15,6 +15,7 @@
 
 mod admission;
 pub(crate) mod attachments;
+mod concurrent;
 mod ending;
 mod memory;
 mod routing;
@@ -33,6 +34,7 @@ use tokio::time::Instant;
 
 pub(super) use self::admission::{Blocked, LockRequest};
 use self::attachments::Links;
+use self::concurrent::Concurrency;
 pub(super) use self::ending::Ending;
 use self::memory::SessionMemory;
 use self::shared_reads::SharedReads;
@@ -61,6 +63,9 @@ pub(super) const MAX_BEHIND_BYTES: u64 = 64 << 20;
 pub(crate) struct ClientSession {
     pub(crate) database: Arc<LiveDatabase>,
     shared_reads: SharedReads,
+    concurrency: Concurrency,
+    /// Whether the running statement must stop.
+    interrupted: Arc<dyn Fn() -> bool + Send + Sync>,
     streak: Streak,
     /// The engine's session.
     /// Boxed, because it changes places with that of a shared reader for each query that runs there.
@@ -203,7 +208,7 @@ impl ClientSession {
         let at_work = Arc::clone(&working);
         let links = Arc::new(Links::default());
         let linked = Arc::clone(&links);
-        sql.interrupt_when(move || {
+        let interrupted = Arc::new(move || {
             at_work.make_way();
             overflows.load(Ordering::Relaxed)
                 || interrupted()
@@ -211,8 +216,12 @@ impl ClientSession {
                 || live.sql.is_closed()
                 || linked.interrupts()
         });
+        let stops = Arc::clone(&interrupted);
+        sql.interrupt_when(move || stops());
         Ok(Self {
             shared_reads: SharedReads::default(),
+            concurrency: Concurrency::default(),
+            interrupted,
             streak: Streak::default(),
             database,
             sql: Box::new(sql),
@@ -382,14 +391,18 @@ impl ClientSession {
         if may_restart && mode == ExecutionMode::Blocking {
             self.offer_to_give_way(&mut cached);
         }
-        let admitted = self.admit(&mut cached, grants, mode);
+        let admitted = self.admit_any(&mut cached, params, grants, mode);
         let before_snapshot = self.before_snapshot();
         let mut dependency = None;
         let mut result = admitted.map(|permit| {
-            self.run_shared_or_own(&mut cached, route, |session, cached| {
+            let run = |session: &mut Self, cached: &mut CachedStatement| {
                 let result = session.run(cached, params, permit, mode, work);
                 result.inspect(|_| dependency = session.dependency_of(cached))
-            })
+            };
+            match params.values().filter(|_| self.concurrency.is_open()) {
+                Some(values) => self.run_privately(&mut cached, values, run),
+                None => self.run_shared_or_own(&mut cached, route, run),
+            }
         });
         if let Ok(Err(error)) = &result
             && may_restart
@@ -404,6 +417,7 @@ impl ClientSession {
         if matches!(result, Ok(Ok(_))) && next_slice.is_none() {
             self.record_success(&mut cached.statement, before.1);
         }
+        let begins = matches!(result, Ok(Ok(_))) && cached.statement.begins_concurrent();
         let sheds = next_slice.is_none() && self.should_shed(&cached, result.as_ref().err());
         match sheds {
             true => self.shed(text, cached),
@@ -422,6 +436,7 @@ impl ClientSession {
             }
             Err(blocked) => Err(blocked),
         };
+        self.note_concurrent(begins);
         if sheds {
             self.sql.release_cache();
         }

@@ -22,6 +22,7 @@
 pub(crate) mod client_database;
 pub(crate) mod client_session;
 pub(crate) mod commit_wait;
+mod concurrent;
 pub(crate) mod export;
 pub(crate) mod failure;
 pub(crate) mod functions;

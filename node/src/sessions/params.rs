@@ -52,6 +52,14 @@ impl Params {
         }
     }
 
+    /// The values, unless they are large or belong to several runs.
+    pub(super) fn values(&self) -> Option<&[Value]> {
+        match self {
+            Self::Small(values) => Some(values),
+            Self::Large(_) | Self::Many(_) => None,
+        }
+    }
+
     pub(super) fn is_large(&self) -> bool {
         matches!(self, Self::Large(_))
     }

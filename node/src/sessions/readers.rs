@@ -29,6 +29,7 @@ use crate::scheduling::prepared_memory::{Holder, PreparedMemory, ProgramCharge};
 
 /// The largest page cache of a reader. The node's limit for all caches also applies.
 const CACHE_KIB: u32 = 8192;
+const MAX_IDLE: usize = 32;
 /// The capacity of a reader's statement cache.
 const MAX_STATEMENTS: usize = 128;
 /// A full statement cache is emptied after this many misses. Until then, other queries run in their own sessions, so that
@@ -42,9 +43,12 @@ pub(super) struct Readers {
     is_connecting: AtomicBool,
 }
 
-/// The database's reference to its readers.
+/// The database's references to its readers, and to the idle engines of [concurrent transactions](super::concurrent).
 #[derive(Default)]
-struct Current(Mutex<Weak<Readers>>);
+struct Current {
+    for_queries: Mutex<Weak<Readers>>,
+    for_transactions: Mutex<Weak<Readers>>,
+}
 
 /// An engine session without client state, and its compiled queries.
 #[derive(Debug)]
@@ -67,11 +71,24 @@ pub(super) struct Query {
 impl Readers {
     /// Returns the readers of `database`, which are empty if no other session uses them.
     pub(super) fn of(database: &LiveDatabase) -> Option<Arc<Self>> {
-        let current = database.extension::<Current>()?;
-        let mut current = current.0.lock();
+        Some(Self::share(&database.extension::<Current>()?.for_queries))
+    }
+
+    pub(super) fn for_transactions(database: &LiveDatabase) -> Option<Arc<Self>> {
+        Some(Self::share(
+            &database.extension::<Current>()?.for_transactions,
+        ))
+    }
+
+    fn share(current: &Mutex<Weak<Self>>) -> Arc<Self> {
+        let mut current = current.lock();
         let readers = current.upgrade().unwrap_or_default();
         *current = Arc::downgrade(&readers);
-        Some(readers)
+        readers
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        self.idle.lock().len() < MAX_IDLE
     }
 
     /// Takes an idle reader, preferably the one that this thread used last.
@@ -98,9 +115,9 @@ impl Readers {
             return;
         }
         let (readers, database) = (Arc::clone(self), Arc::clone(database));
-        let programs = Holder::new(memory);
+        let memory = Arc::clone(memory);
         tokio::spawn(boxed(workers.run(move || {
-            match Reader::connect(&database, programs) {
+            match Reader::connect(&database, &memory) {
                 Ok(reader) => {
                     readers.put_back(reader);
                     readers.is_connecting.store(false, Ordering::Release);
@@ -112,19 +129,33 @@ impl Readers {
 }
 
 impl Reader {
-    fn connect(database: &Arc<Database>, programs: Holder) -> Result<Box<Self>, Error> {
+    fn connect(database: &Arc<Database>, memory: &Arc<PreparedMemory>) -> Result<Box<Self>, Error> {
         let private = database
             .connect_private()
             .or_else(|it| it.is_busy().then_some(None).ok_or(it));
         let mut sql = private?.map_or_else(|| database.connect(), Ok)?;
         sql.request_cache(CACHE_KIB);
-        Ok(Box::new(Self {
+        Ok(Self::new(sql, memory))
+    }
+
+    pub(super) fn new(sql: Session, memory: &Arc<PreparedMemory>) -> Box<Self> {
+        Box::new(Self {
             sql: Box::new(sql),
             positions: HashMap::new(),
             queries: Vec::new(),
-            programs,
+            programs: Holder::new(memory),
             misses: 0,
-        }))
+        })
+    }
+
+    /// Like [`query`](Self::query), but empties a full cache at once.
+    pub(super) fn statement(
+        &mut self,
+        sql: &Arc<str>,
+        allowance: Option<u64>,
+    ) -> Option<(&mut Box<Session>, &mut Query)> {
+        self.misses = MISSES_BEFORE_CLEARING;
+        self.query(sql, allowance)
     }
 
     /// Returns the session and its compiled form of a query. Returns `None` if the cache is full, or if compilation fails
@@ -132,7 +163,7 @@ impl Reader {
     pub(super) fn query(
         &mut self,
         sql: &Arc<str>,
-        allowance: u64,
+        allowance: Option<u64>,
     ) -> Option<(&mut Box<Session>, &mut Query)> {
         if self.programs.has_excess() {
             self.clear();
@@ -148,7 +179,7 @@ impl Reader {
         Some((&mut self.sql, query))
     }
 
-    fn compile(&mut self, sql: &Arc<str>, allowance: u64) -> Option<usize> {
+    fn compile(&mut self, sql: &Arc<str>, allowance: Option<u64>) -> Option<usize> {
         if self.queries.len() >= MAX_STATEMENTS {
             self.misses += 1;
             if self.misses < MISSES_BEFORE_CLEARING {
@@ -156,7 +187,7 @@ impl Reader {
             }
             self.clear();
         }
-        let mut statement = self.sql.prepare_within(sql, Some(allowance)).ok()??;
+        let mut statement = self.sql.prepare_within(sql, allowance).ok()??;
         let charge = self.programs.charge(program_bytes(&mut statement, sql));
         if !charge.may_be_kept() || self.programs.has_excess() {
             return None;

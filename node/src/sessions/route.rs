@@ -36,6 +36,8 @@ pub(super) struct Facts {
     pub(super) is_repeated: bool,
     pub(super) load: Load,
     pub(super) in_transaction: bool,
+    /// The transaction is concurrent, and has not been replayed.
+    pub(super) is_concurrent: bool,
     /// Its commit is slow, and cannot be interrupted.
     pub(super) has_large_transaction: bool,
     pub(super) has_attachments: bool,
@@ -62,6 +64,7 @@ pub(super) fn decide(facts: &Facts, excluded: Routes) -> Route {
     };
     let suits = |route| match route {
         Route::Shape => facts.program.is_none() && facts.load == Load::Tiny,
+        Route::Concurrent => facts.is_concurrent,
         Route::Batch => {
             let writes = is(Program::ShareableWrite) || is(Program::OtherWrite);
             writes && facts.load == Load::Many && facts.in_transaction && !facts.has_attachments

@@ -1,6 +1,6 @@
-//! Parses the staleness that a client allows for its reads.
+//! Parses the settings that the node handles without the engine, above all the staleness that a client allows for its reads.
 //!
-//! There are three ways to set it, because drivers differ in what they can send:
+//! There are three ways to set that, because drivers differ in what they can send:
 //!
 //! | Where | Unbounded | Bound of 500 ms | Bound of zero |
 //! |---|---|---|---|
@@ -13,12 +13,14 @@
 
 use std::time::Duration;
 
+use ferrolite_sql_text::transaction::Concurrency;
 use ferrolite_wire::{ErrorCode, Value};
 
 use super::failure::Failure;
 
 /// The setting's name.
 const PRAGMA: &str = "ferrolite_staleness";
+const CONCURRENT: &str = "ferrolite_concurrent";
 const DELETE: &str = "delete_database";
 const STALE: &str = "stale";
 const LINEARIZABLE: &str = "linearizable";
@@ -75,6 +77,15 @@ impl Staleness {
     }
 }
 
+/// Parses the parameter `concurrent` of the name in OPEN.
+pub(crate) fn concurrency_of_name(name: &str) -> Result<Concurrency, Failure> {
+    let (_, parameters) = name.split_once('?').unwrap_or_default();
+    let parsed = parameters.rsplit('&').find_map(Concurrency::of_option);
+    parsed
+        .unwrap_or(Ok(Concurrency::Off))
+        .map_err(|it| misuse(&it))
+}
+
 /// A PRAGMA that the node handles without the engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Setting {
@@ -82,6 +93,8 @@ pub(crate) enum Setting {
     Get,
     /// Sets the staleness. `None` is `off`.
     Set(Option<Staleness>),
+    /// Returns or sets which forms of BEGIN start a concurrent transaction.
+    Concurrency(Option<Concurrency>),
     /// The transaction deletes the database.
     Delete,
 }
@@ -102,6 +115,17 @@ impl Setting {
                 ));
             }
             return Ok(Some((Self::Delete, pragma.tail)));
+        }
+        if let Some(pragma) = pragma.filter(|it| it.name.eq_ignore_ascii_case(CONCURRENT)) {
+            let invalid = || {
+                misuse(&format!(
+                    "PRAGMA {CONCURRENT} requires 'off', 'deferred' or 'immediate'"
+                ))
+            };
+            let value = pragma
+                .value
+                .map(|it| Concurrency::parse(it).ok_or_else(invalid));
+            return Ok(Some((Self::Concurrency(value.transpose()?), pragma.tail)));
         }
         let Some(pragma) = pragma.filter(|pragma| pragma.name.eq_ignore_ascii_case(PRAGMA)) else {
             return Ok(None);
@@ -129,7 +153,13 @@ impl Setting {
 pub(super) fn result_column(
     setting: Setting,
     staleness: Option<Staleness>,
+    concurrency: Concurrency,
 ) -> Option<(&'static str, Value)> {
+    if let Setting::Concurrency(new) = setting {
+        return new
+            .is_none()
+            .then(|| (CONCURRENT, concurrency.name().into()));
+    }
     let value = match staleness {
         _ if setting == Setting::Delete => return None,
         None => Value::Text(OFF.to_owned()),

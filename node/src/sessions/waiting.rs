@@ -114,6 +114,7 @@ impl Execution {
                 self.queue(purpose, interrupts).await?;
             }
             Blocked::Retry => pause_until(self.deadline).await?,
+            Blocked::Suspended => tokio::time::sleep(RETRY_PAUSE).await,
             Blocked::QuorumLag(bytes) => {
                 let paused = pause_until(self.deadline).await;
                 paused.map_err(|_| Failure::behind(bytes))?;

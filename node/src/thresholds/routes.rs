@@ -5,6 +5,8 @@
 pub(crate) enum Route {
     /// Its shape takes its place, and gets a route of its own.
     Shape,
+    /// In the private engine of its concurrent transaction, on the thread of a later route. One that cannot run there takes the write lock.
+    Concurrent,
     /// All its lists of parameters run in one visit to a worker.
     Batch,
     /// In a group commit.
@@ -34,8 +36,9 @@ impl Routes {
 }
 
 /// The routes that exist only for speed.
-pub(crate) const OPTIONAL: [Route; 5] = [
+pub(crate) const OPTIONAL: [Route; 6] = [
     Route::Shape,
+    Route::Concurrent,
     Route::Batch,
     Route::Group,
     Route::Reader,

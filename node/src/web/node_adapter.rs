@@ -342,6 +342,7 @@ impl Node for NodeAdapter {
         families.extend(process::families());
         families.extend(webhook::families(self.handle()));
         families.extend(super::protection::families(self.context()));
+        families.push(self.context().handle.store.counters.statements.conflicts());
         #[cfg(feature = "backup")]
         if let Some(backup) = &self.context().backup {
             families.extend(super::backup::families(backup));

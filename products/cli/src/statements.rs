@@ -18,6 +18,8 @@ use crate::servers::Servers;
 
 pub(crate) const NAME: &str = "statements";
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The table has this column only if a concurrent transaction has had a conflict.
+const CONFLICTS_COLUMN: usize = 7;
 
 /// Show the statements that take the most time
 #[derive(Debug, Clone, Args)]
@@ -53,6 +55,7 @@ enum Order {
     Calls,
     Rows,
     Errors,
+    Conflicts,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +66,7 @@ struct Statement {
     sql: String,
     calls: u64,
     errors: u64,
+    conflicts: u64,
     total_micros: u64,
     max_micros: u64,
     rows_read: u64,
@@ -73,6 +77,7 @@ impl Statement {
     fn add(&mut self, other: &Self) {
         self.calls = self.calls.saturating_add(other.calls);
         self.errors = self.errors.saturating_add(other.errors);
+        self.conflicts = self.conflicts.saturating_add(other.conflicts);
         self.total_micros = self.total_micros.saturating_add(other.total_micros);
         self.rows_read = self.rows_read.saturating_add(other.rows_read);
         self.max_micros = self.max_micros.max(other.max_micros);
@@ -87,6 +92,7 @@ impl Statement {
             Order::Calls => self.calls,
             Order::Rows => self.rows_read,
             Order::Errors => self.errors,
+            Order::Conflicts => self.conflicts,
         }
     }
 }
@@ -149,7 +155,7 @@ pub(crate) async fn run(args: StatementsArgs) -> Result<()> {
         anstream::println!("{:#}", json!(statements));
         return Ok(());
     }
-    let mut report = Report::new(&[
+    let mut columns = vec![
         "database",
         "calls",
         "total ms",
@@ -159,11 +165,16 @@ pub(crate) async fn run(args: StatementsArgs) -> Result<()> {
         "errors",
         "scan",
         "sql",
-    ]);
+    ];
+    let has_conflicts = statements.iter().any(|it| it.conflicts > 0);
+    if has_conflicts {
+        columns.insert(CONFLICTS_COLUMN, "conflicts");
+    }
+    let mut report = Report::new(&columns);
     for it in &statements {
         let [total, mean, max] = [Order::Total, Order::Mean, Order::Max]
             .map(|order| json!(format!("{:.2}", it.figure(order) as f64 / 1000.0)));
-        report.push(vec![
+        let mut row = vec![
             json!(it.database),
             json!(it.calls),
             total,
@@ -173,7 +184,11 @@ pub(crate) async fn run(args: StatementsArgs) -> Result<()> {
             json!(it.errors),
             json!(it.scans),
             json!(it.sql),
-        ]);
+        ];
+        if has_conflicts {
+            row.insert(CONFLICTS_COLUMN, json!(it.conflicts));
+        }
+        report.push(row);
     }
     report.print(ReportFormat::Table)
 }

@@ -33,6 +33,34 @@ def test_connections_follow_the_leader(cluster):
     assert writing.execute("SELECT * FROM t").fetchall() == [("kept",), ("after",)]
 
 
+@pytest.mark.parametrize("is_setting", [False, True])
+def test_a_concurrent_transaction_needs_four_attempts_at_most(cluster, is_setting):
+    db = cluster.connect(concurrent=is_setting)
+    other = cluster.connect(timeout=0, isolation_level=None)
+    other.execute("CREATE TABLE t(a)")
+
+    def count(db):
+        rows = one(db, "SELECT count(*) FROM t")
+        with contextlib.suppress(ferrolite.OperationalError):
+            other.execute("INSERT INTO t VALUES (0)")
+        db.execute("INSERT INTO t VALUES (?)", (rows,))
+
+    db.transact(count, concurrent=not is_setting)
+    assert other.execute("SELECT * FROM t").fetchall() == [(0,), (0,), (0,), (3,)]
+
+
+def test_a_commit_with_a_conflict_cannot_be_repeated(cluster):
+    db = cluster.connect(isolation_level="CONCURRENT")
+    db.execute("CREATE TABLE t(a UNIQUE)")
+    db.execute("INSERT INTO t VALUES (1), (2)")
+    cluster.observer.executescript("INSERT INTO t VALUES (1)")
+    for _ in range(2):
+        with pytest.raises(ferrolite.OperationalError, match="database is locked"):
+            db.commit()
+    db.rollback()
+    assert db.execute("SELECT * FROM t").fetchall() == [(1,)]
+
+
 def test_transact_loses_and_repeats_nothing(cluster):
     cluster.observer.executescript("CREATE TABLE counter(n); INSERT INTO counter VALUES (0)")
     acknowledged, unknown, stop = [], [], threading.Event()

@@ -106,6 +106,31 @@ def test_django_retries_a_lost_transaction_and_resolves_a_lost_commit(proxy):
             assert (site.stdout.readline(), proxy.marker) == (expected, None)
 
 
+def test_django_retries_conflicts_and_migrates_with_the_lock(cluster):
+    code = """
+        from django.conf import settings
+        options = {"transaction_mode": "CONCURRENT"}
+        settings.configure(DATABASES={"default": {"ENGINE": "ferrolite.django", "NAME": sys.argv[1], "OPTIONS": options}})
+        from django.db import connection
+        from ferrolite.django import transact
+        import ferrolite
+        other = ferrolite.connect(sys.argv[1], timeout=0, isolation_level=None)
+        other.execute("CREATE TABLE t(a)")
+        def count():
+            connection.cursor().execute("INSERT INTO t SELECT count(*) FROM t RETURNING a").fetchall()
+            try:
+                print(other.execute("INSERT INTO t VALUES (0)").rowcount, end=" ")
+            except ferrolite.OperationalError:
+                print("locked", end=" ")
+        transact(count)
+        with connection.schema_editor():
+            count()
+        print(flush=True)
+    """
+    with started(python(code, cluster.url)) as site:
+        assert site.stdout.readline().split() == ["1", "1", "1", "locked", "locked"]
+
+
 class Site:
     """One process of the example under gunicorn, and a browser for it."""
 

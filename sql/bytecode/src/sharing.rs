@@ -39,6 +39,40 @@ pub fn may_share(program: &PreparedProgram) -> bool {
     })
 }
 
+/// Whether a program uses only the main database, and has the same result when it runs again on the same data, with the same counters,
+/// time and random numbers. A wrong answer costs a conflict or the write lock.
+pub fn may_replay(program: &PreparedProgram) -> bool {
+    const UNRECORDED: [&str; 8] = [
+        "uuid4",
+        "uuid7",
+        "uuidv",
+        "gen_random_uuid",
+        "time_now",
+        "now",
+        "conn_txn_id",
+        "sequence_",
+    ];
+    let is_unrecorded = |name: &str| {
+        UNRECORDED.iter().any(|it| name.starts_with(it))
+            || ["currval", "nextval", "setval"].contains(&name)
+    };
+    !programs::any(program, &|one| {
+        instructions(one).any(|instruction| match instruction {
+            Insn::Function { func, .. } => is_unrecorded(&func.func.to_string()),
+            Insn::Transaction { db, .. }
+            | Insn::OpenRead { db, .. }
+            | Insn::OpenWrite { db, .. } => *db != MAIN_DB_ID,
+            Insn::VOpen { cursor_id } => is_pragma(one, *cursor_id),
+            Insn::SequenceComputeNext { .. } | Insn::SetSequenceCurrval { .. } => true,
+            _ => false,
+        })
+    })
+}
+
+fn is_pragma(program: &PreparedProgram, cursor: usize) -> bool {
+    !matches!(programs::cursor(program, cursor), Some(CursorType::VirtualTable(it)) if !Table::Virtual(it.clone()).get_name().starts_with("pragma_"))
+}
+
 /// Whether a program calls a function that reports on its session.
 pub fn observes_session(program: &PreparedProgram) -> bool {
     instructions(program)
@@ -73,10 +107,7 @@ fn is_safe(instruction: &Insn, program: &PreparedProgram, writes: bool) -> bool 
             *db == MAIN_DB_ID
         }
         // A virtual table may compile statements, for which the thread of a query may lack the stack.
-        Insn::VOpen { cursor_id } => {
-            writes
-                && matches!(programs::cursor(program, *cursor_id), Some(CursorType::VirtualTable(it)) if !Table::Virtual(it.clone()).get_name().starts_with("pragma_"))
-        }
+        Insn::VOpen { cursor_id } => writes && !is_pragma(program, *cursor_id),
         other => only_handles_rows(other),
     }
 }

@@ -31,6 +31,7 @@ pub mod pragma;
 mod programs;
 pub mod recompile;
 mod replay;
+mod reserved_rowids;
 mod rewrites;
 mod stable_schema;
 pub mod stages;
@@ -42,6 +43,8 @@ mod temporary_triggers;
 mod temporary_views;
 mod trigger_bodies;
 mod virtual_tables;
+
+use std::sync::atomic::Ordering;
 
 use ferrolite_sql_bytecode::programs::Handle;
 use ferrolite_sql_corrections::compat::upsert_subquery;
@@ -168,6 +171,10 @@ pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &Statement
     let statement = match client.attached.is_empty() {
         true => statement,
         false => attached::program::check(client, statement, info.attached)?,
+    };
+    let statement = match client.reserves_rowids.load(Ordering::Relaxed) {
+        true => reserved_rowids::add(statement)?,
+        false => statement,
     };
     temporary_reload::undoable(statement)
 }

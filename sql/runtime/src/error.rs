@@ -218,6 +218,13 @@ impl Error {
         LimboError::BusySnapshot.into()
     }
 
+    /// Returns the error of a concurrent transaction whose replay has another result. Retry loops recognize its code and its first words.
+    #[must_use]
+    pub fn conflict() -> Self {
+        let message = "database is locked: the transaction conflicts with one that has committed, and had no effect; retry it";
+        Self::statement(code::BUSY_SNAPSHOT, message)
+    }
+
     /// Creates an I/O error with SQLite's code for it.
     #[must_use]
     pub fn io(message: &str) -> Self {

@@ -21,6 +21,13 @@ impl Session {
     /// error the statement is reset and has changed nothing. Its transaction is either unchanged or
     /// [aborted](Self::abort_transaction).
     pub fn step(&self, statement: &mut Statement) -> Result<Step, Error> {
+        match statement.is_recorded {
+            true => self.step_recorded(statement),
+            false => self.step_unrecorded(statement),
+        }
+    }
+
+    pub(super) fn step_unrecorded(&self, statement: &mut Statement) -> Result<Step, Error> {
         let needs_lock = statement.needs_write_lock();
         if self.transaction.is_lost()
             && self.transaction.admit(statement.inner.get_sql())? == Admitted::Done
@@ -162,6 +169,7 @@ impl Session {
     fn fail(&self, statement: &mut Statement, error: Error, was_open: bool) -> Error {
         statement.inner.reset_best_effort();
         self.discard_unloaded_schema();
+        self.forget_gaps();
         self.database.counters.note();
         self.undo_remains(statement, was_open);
         let error = match self.savepoints.check() {

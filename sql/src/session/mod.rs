@@ -16,6 +16,7 @@ pub(crate) mod migrate_without_rowid;
 mod preparation;
 mod private_engine;
 mod registration;
+mod replay;
 mod reuse;
 mod rule_trace;
 mod savepoints;
@@ -44,6 +45,7 @@ use ferrolite_sql_runtime::context::functions::FunctionSet;
 use ferrolite_sql_runtime::engine::dependencies::SessionReads;
 use ferrolite_sql_runtime::engine::page_caches::Share;
 use ferrolite_sql_runtime::engine::reader;
+use ferrolite_sql_runtime::engine::rowids::Holder;
 use ferrolite_sql_runtime::engine::savepoints::Savepoints;
 use ferrolite_sql_runtime::engine::temporary_wal::TemporaryWal;
 use ferrolite_sql_runtime::engine::write_lock::WriteLock;
@@ -60,6 +62,7 @@ pub use attach::AttachedDatabase;
 pub use change_counts::Counters;
 pub use client_state::ClientState;
 pub use ferrolite_sql_runtime::step::Step;
+pub use replay::{Recording, Reservation};
 pub use reuse::parse_decimal;
 pub(crate) use schema_memory::Footprint;
 pub use statement::{Columns, Statement};
@@ -91,6 +94,9 @@ pub struct Session {
     readers: Mutex<Option<reader::Readers>>,
     sources: Box<Mutex<attach::Sources>>,
     private: Option<Box<private_engine::PrivateEngine>>,
+    recording: Mutex<Option<Box<Recording>>>,
+    /// The reservations of the concurrent transaction that the open one has replayed.
+    replayed: Option<Arc<Holder>>,
     /// The session rewrites what an earlier release has stored.
     is_migrating: bool,
     /// The engine must not be called again.
@@ -133,6 +139,8 @@ impl Session {
             readers: Mutex::default(),
             sources: Box::default(),
             private: None,
+            recording: Mutex::default(),
+            replayed: None,
             is_migrating: false,
             abandoned: false,
         };

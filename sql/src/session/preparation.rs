@@ -5,6 +5,7 @@ use ferrolite_sql_dialect::error_messages::unique;
 use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::guard::{self, Inspected, Kind, Marks};
+use ferrolite_sql_text::lexer::Scanner;
 
 use super::{Session, Statement};
 use crate::parameters;
@@ -46,9 +47,18 @@ impl Session {
         sql: &str,
         is_urgent: bool,
     ) -> Result<Option<Statement>, Error> {
-        let Inspected { kind, marks, place } = guard::inspect(sql)?;
+        let Inspected {
+            kind,
+            mut marks,
+            place,
+        } = guard::inspect(sql)?;
         let start = place.start;
         let sql = sql.get(place).unwrap_or_default();
+        let deferred = (kind == Kind::Begin)
+            .then(|| without_concurrent(sql))
+            .flatten();
+        marks.concurrent = deferred.is_some();
+        let sql = deferred.as_deref().unwrap_or(sql);
         if self.transaction.is_lost() && !kind.is_transaction_control() {
             // The statement would be compiled for a newer schema than that of the transaction.
             self.transaction.admit(sql)?;
@@ -131,6 +141,7 @@ impl Session {
                 columns: None,
                 slicing: None,
                 next_slice: None,
+                is_recorded: false,
             })),
             Ok(None) => Ok(None),
             Err(error) => Err(self.refine_error(sql, self.database.explain(error))),
@@ -143,4 +154,14 @@ impl Session {
         let error = unique::refine(&self.connection, error);
         ferrolite_sql_dialect::error_messages::refine::refine(&self.connection, sql, error)
     }
+}
+
+/// Turns BEGIN CONCURRENT, which the engine has only for its MVCC, into a deferred BEGIN of the same length.
+fn without_concurrent(sql: &str) -> Option<String> {
+    let mode = Scanner::new(sql).nth(1).filter(|it| it.is("concurrent"))?;
+    let (before, after) = (
+        sql.get(..mode.end() - mode.text.len())?,
+        sql.get(mode.end()..)?,
+    );
+    Some([before, "DEFERRED  ", after].concat())
 }

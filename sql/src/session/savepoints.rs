@@ -102,9 +102,10 @@ impl Session {
                 self.pending_savepoints.lock().push(name);
                 Ok(Step::Done)
             }
-            Some((Control::RollbackTo(_), _)) => self
-                .savepoints
-                .rolling_back(&self.connection, || self.advance(statement)),
+            Some((Control::RollbackTo(_), _)) => {
+                self.forget_gaps();
+                (self.savepoints).rolling_back(&self.connection, || self.advance(statement))
+            }
             _ => self.advance(statement),
         }
     }

@@ -42,11 +42,12 @@ pub struct Statement {
     pub(super) columns: Option<(Arc<PreparedProgram>, Arc<Columns>)>,
     pub(super) slicing: Option<ferrolite_search::Slicing>,
     pub(super) next_slice: Option<super::Slice>,
+    pub(super) is_recorded: bool,
 }
 
 /// What the bytecode of a statement does and requires. A statement that is compiled again has another program, and another shape.
 pub(super) struct Shape {
-    program: Arc<PreparedProgram>,
+    pub(super) program: Arc<PreparedProgram>,
     /// It has a loop, a trigger or a foreign key action, so its duration depends on the data.
     repeats: bool,
     /// It may run a recursive trigger or foreign key action.
@@ -56,6 +57,7 @@ pub(super) struct Shape {
     /// It writes to a virtual table, whose work has no bound even for one row.
     pub(super) writes_virtual: bool,
     may_share: OnceLock<bool>,
+    pub(super) may_replay: OnceLock<bool>,
     observes_session: OnceLock<bool>,
     may_block: OnceLock<bool>,
     bytes: OnceLock<usize>,
@@ -105,6 +107,7 @@ impl Statement {
             scans: scans::has_full_scan(program),
             writes_virtual: self.findings.has_virtual_tables && stand_in::is_used(program),
             may_share: OnceLock::new(),
+            may_replay: OnceLock::new(),
             observes_session: OnceLock::new(),
             may_block: OnceLock::new(),
             bytes: OnceLock::new(),

@@ -98,6 +98,7 @@ impl Session {
 
     pub(super) fn end_in_engine(&self) {
         self.discard_table_writes();
+        self.forget_gaps();
         self.database.counters.note();
         if !self.connection.get_auto_commit()
             && let Err(error) = self.connection.execute("ROLLBACK")
@@ -147,6 +148,7 @@ impl Session {
         if self.lock.is_some() {
             if let Some(transaction) = self.database.view().take() {
                 self.reads.note_commit(transaction.number);
+                self.replayed.iter().for_each(|it| it.commit());
                 submit(transaction);
             }
             self.versions
@@ -181,6 +183,7 @@ impl Session {
 
     fn end_write(&mut self) -> Option<WriteLock> {
         let lock = self.lock.take()?;
+        self.replayed = None;
         if !self.connection.get_pager().holds_write_lock() {
             self.database.end_write(&lock);
         }

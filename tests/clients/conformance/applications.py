@@ -21,18 +21,19 @@ class Failure(Exception):
 
 
 class Client:
-    def __init__(self, description):
+    def __init__(self, description, is_concurrent=False):
         self.name, self.protocol, self.traits = description["name"], description["protocol"], description["traits"]
         self.begin = next((it for it in description["methods"] if it in ("transaction", "deferred")), None)
         # pyrqlite cannot select a database.
         self.database = "default" if self.name == "pyrqlite" else self.name
+        self.option = ("?concurrent" if self.protocol == "dqlite" else "/concurrent") if is_concurrent else ""
         self.servers = []
         command = [HERE / "adapters/start", description["runtime"], self.name]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def call(self, method, *texts, cancel=None):
         statements = [{"sql": sql, "kind": "read" if sql.startswith("SELECT") else "write"} for sql in texts]
-        request = {"connection": 0, "servers": self.servers, "database": self.database, "method": method, "statements": statements, "cancel": cancel}
+        request = {"connection": 0, "servers": self.servers, "database": self.database + self.option, "method": method, "statements": statements, "cancel": cancel}
         print(json.dumps(request), file=self.process.stdin, flush=True)
         line = self.process.stdout.readline()
         assert line, f"the adapter of {self.name} has exited"

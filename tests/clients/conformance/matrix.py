@@ -108,6 +108,14 @@ def locked(run):
         hrana(run.leader, database, "ROLLBACK", baton)
 
 
+def conflicting(run):
+    run.prepare()
+    for client in run.clients:
+        run.nodes.execute(client.database, "INSERT INTO parent VALUES (1)")
+    run.start()
+    run.finish()
+
+
 def stalled(run):
     """Starts the writes while the followers are paused, and waits until all have reached the leader's log."""
     run.prepare()
@@ -196,6 +204,15 @@ ROWS = [
     Row("leader change: crash", crashed, (retried(script),), [insert()] * 3, (*ANY, PARTIAL)),
     Row("leader change: crash before the commit", crashed_early, CARELESS, [insert()], ERROR, "", LOST),
 ]
+COUNT = insert("(SELECT count(*) FROM parent)", returning="x")
+# For clients whose URL makes their transactions concurrent.
+CONCURRENT_ROWS = [
+    Row("concurrent, no conflict", conflicting, (transaction,), [insert()], (SUCCESS,)),
+    Row("concurrent, conflict", conflicting, (transaction, repeated_commit), [COUNT], (NO_EFFECT,), "database is locked"),
+    Row("concurrent, conflict", conflicting, (retried(transaction),), [COUNT], (SUCCESS,)),
+    Row("concurrent, leader change: transfer", transferred, (ignored_errors,), [insert()], ERROR, "", LOST),
+    Row("concurrent, leader change: crash", crashed, (retried(transaction),), [insert()], ANY, "", RESOLVED),
+]
 
 
 def problem(row, client, report, is_script, stored):
@@ -239,17 +256,19 @@ def main():
     with contextlib.ExitStack() as stack:
         # The replicas' files.
         os.environ["TMPDIR"] = stack.enter_context(tempfile.TemporaryDirectory())
-        clients = [Client(it) for it in DESCRIPTIONS if it["name"] in os.environ.get("CLIENTS", it["name"]).split(",")]
-        for client in clients:
+        chosen = [it for it in DESCRIPTIONS if it["name"] in os.environ.get("CLIENTS", it["name"]).split(",")]
+        clients = [Client(it) for it in chosen]
+        concurrent = [Client(it, is_concurrent=True) for it in chosen if "concurrent" in it["traits"]]
+        for client in clients + concurrent:
             stack.callback(client.process.kill)
         nodes = stack.enter_context(Nodes())
         for client in clients:
             nodes.execute(client.database, "CREATE TABLE parent(id INTEGER PRIMARY KEY)",
                           "CREATE TABLE t(tag, x NOT NULL, parent REFERENCES parent DEFERRABLE INITIALLY DEFERRED)")
-        rows = [row for row in ROWS if any(part in row.name for part in sys.argv[1:] or [""])]
+        rows = [row for row in ROWS + CONCURRENT_ROWS if any(part in row.name for part in sys.argv[1:] or [""])]
         cells = [(row, application) for row in rows for application in row.applications]
         for tag, (row, application) in enumerate(cells):
-            check(nodes, clients, row, application, tag)
+            check(nodes, concurrent if row in CONCURRENT_ROWS else clients, row, application, tag)
     print("end")
 
 

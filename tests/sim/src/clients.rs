@@ -101,6 +101,9 @@ impl ClientWorld {
         Ok(Connected {
             client_world: self.clone(),
             client,
+            is_concurrent: self.world.plan.has(Fault::Concurrent)
+                && self.database == DATABASE
+                && !client.is_multiple_of(3),
             node: id,
             life,
             session: Some(session),
@@ -118,6 +121,8 @@ fn refused(why: &str) -> Failure {
 pub(crate) struct Connected {
     client_world: ClientWorld,
     client: u64,
+    /// Its BEGIN and BEGIN IMMEDIATE are sent as BEGIN CONCURRENT.
+    pub(crate) is_concurrent: bool,
     node: u64,
     life: u64,
     session: Option<SimSession>,
@@ -248,7 +253,9 @@ impl Connected {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(refused)) => {
                 let code = ErrorCode(refused.code).primary();
-                if code == ErrorCode::CORRUPT {
+                if refused.message.contains("the transaction conflicts") {
+                    world.count(Fault::Concurrent);
+                } else if code == ErrorCode::CORRUPT {
                     world.counts.borrow_mut().corrupt += 1;
                 } else if code == ErrorCode::INTERNAL && engine_panics() == 0 {
                     world.fail(format!("{sql}: {}", refused.message));
@@ -277,6 +284,11 @@ impl Connected {
 
 impl workloads::Connection for Connected {
     async fn execute(&mut self, sql: &str, params: &[Value]) -> Result<u64, Failure> {
+        let sql = if self.is_concurrent && matches!(sql, "BEGIN" | "BEGIN IMMEDIATE") {
+            "BEGIN CONCURRENT"
+        } else {
+            sql
+        };
         let (text, given) = (sql.to_owned(), params.iter().map(wire).collect());
         let run = async move |session: &mut SimSession| session.execute(&text, given).await;
         let changed = self.ask(sql, run);

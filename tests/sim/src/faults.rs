@@ -60,6 +60,7 @@ pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
             | Fault::Deletion
             | Fault::FollowerReads
             | Fault::Bandwidth
+            | Fault::Concurrent
             | Fault::TornSectors
             | Fault::Roles => return,
             // These run after the final checks.

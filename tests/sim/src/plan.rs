@@ -87,6 +87,8 @@ pub enum Fault {
     TornSectors,
     /// After the final checks, a copy of a member starts at another address.
     MemberCopy,
+    /// The transactions of two clients in three are concurrent.
+    Concurrent,
 }
 
 impl Fault {
@@ -94,7 +96,7 @@ impl Fault {
     pub fn all() -> impl Iterator<Item = Self> {
         let all = Self::FIRST.iter().chain(Self::LATER);
         let all = all.chain(Self::DISASTERS).copied();
-        all.chain([Self::FollowerReads, Self::Bandwidth])
+        all.chain([Self::FollowerReads, Self::Bandwidth, Self::Concurrent])
             .chain(Self::ACCIDENTS)
     }
 
@@ -186,6 +188,7 @@ impl fmt::Display for Fault {
             Self::DropDuringBackup => "drop during backup",
             Self::FollowerReads => "follower reads",
             Self::Bandwidth => "bandwidth",
+            Self::Concurrent => "concurrent",
             Self::Files => "files",
             Self::ReadErrors => "read errors",
             Self::TornSectors => "torn sectors",
@@ -373,6 +376,9 @@ impl Plan {
         }
         let drawn = Fault::ACCIDENTS.iter().filter(|_| later.u8(..100) < 20);
         plan.faults.extend(drawn);
+        if rng_for(seed, "concurrent", 0).u8(..100) < 35 {
+            plan.faults.insert(Fault::Concurrent);
+        }
         let mut backup = rng_for(seed, "backup", 0);
         plan.keep = (backup.u8(..3) == 0).then(|| Duration::from_millis(backup.u64(1_000..8_000)));
         plan.snapshot_log_bytes = *backup

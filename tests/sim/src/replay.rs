@@ -80,6 +80,8 @@ impl Replay {
         client: u64,
         statements: Vec<Statement>,
     ) -> Result<(), Failure> {
+        // The standalone engine would choose other rowids than a concurrent transaction.
+        connection.is_concurrent = false;
         connection.execute("BEGIN IMMEDIATE", &[]).await?;
         let number = self.recorded.borrow().len();
         let kept = statements.iter().map(|statement| (statement.clone(), None));

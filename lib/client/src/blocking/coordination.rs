@@ -30,9 +30,27 @@ impl Client {
     /// The same as those of the async method.
     pub fn transact<T, E: From<Error>>(
         &self,
+        body: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.attempt(Attempts::new(&self.inner), body)
+    }
+
+    /// See [`Client::transact_concurrent`](crate::Client::transact_concurrent).
+    ///
+    /// # Errors
+    /// The same as those of the async method.
+    pub fn transact_concurrent<T, E: From<Error>>(
+        &self,
+        body: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.attempt(Attempts::concurrent(&self.inner), body)
+    }
+
+    fn attempt<T, E: From<Error>>(
+        &self,
+        mut attempts: Attempts<'_>,
         mut body: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
-        let mut attempts = self.executor.run(async { Attempts::new(&self.inner) });
         loop {
             let mut transaction = Transaction {
                 inner: self.executor.run(attempts.begin())?,

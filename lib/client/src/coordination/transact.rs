@@ -8,9 +8,14 @@
 //! | a statement [may have ended the server](crate::losses) | | error | |
 //! | any other failure | error | the closure decides | error |
 
+use ferrolite_sql_text::transaction::BEGIN_CONCURRENT;
+
 use super::retry::{RetryBudget, is_transient};
 use crate::losses::Losses;
-use crate::{Client, Error, Result, Transaction};
+use crate::{Client, Error, ErrorCode, Result, Transaction, TransactionMode};
+
+/// After this many attempts, a concurrent transaction takes the write lock.
+const CONCURRENT_ATTEMPTS: u8 = 3;
 
 impl Client {
     /// Runs `body` in a transaction, which is committed if `body` returns `Ok` and rolled back otherwise.
@@ -52,14 +57,21 @@ impl Client {
         // With `AsyncFn` or `AsyncFnMut`, the compiler cannot prove that the future of a borrowing closure is `Send`.
         body: impl AsyncFnOnce(&mut Transaction<'_>) -> Result<T, E> + Clone,
     ) -> Result<T, E> {
-        let mut attempts = Attempts::new(self);
-        loop {
-            let mut transaction = attempts.begin().await?;
-            let result = body.clone()(&mut transaction).await;
-            if let Some(result) = attempts.finish(transaction, result).await {
-                return result;
-            }
-        }
+        Attempts::new(self).run(body).await
+    }
+
+    /// Like [`transact`](Self::transact), with BEGIN CONCURRENT: `body` holds no lock, and runs again if a transaction that has committed
+    /// meanwhile has changed one of its results. The fourth attempt takes the write lock, and so does each with a node of an earlier release.
+    ///
+    /// New rowids can have gaps, and commit out of order.
+    ///
+    /// # Errors
+    /// The same as those of [`transact`](Self::transact).
+    pub async fn transact_concurrent<T, E: From<Error>>(
+        &self,
+        body: impl AsyncFnOnce(&mut Transaction<'_>) -> Result<T, E> + Clone,
+    ) -> Result<T, E> {
+        Attempts::concurrent(self).run(body).await
     }
 }
 
@@ -68,6 +80,8 @@ pub(crate) struct Attempts<'a> {
     client: &'a Client,
     budget: RetryBudget,
     losses: Losses,
+    /// For a concurrent transaction, the remaining attempts without the write lock.
+    concurrent: Option<u8>,
 }
 
 impl<'a> Attempts<'a> {
@@ -76,14 +90,58 @@ impl<'a> Attempts<'a> {
             client,
             budget: RetryBudget::new(client),
             losses: Losses::default(),
+            concurrent: None,
+        }
+    }
+
+    pub(crate) fn concurrent(client: &'a Client) -> Self {
+        Self {
+            concurrent: Some(CONCURRENT_ATTEMPTS),
+            ..Self::new(client)
+        }
+    }
+
+    async fn run<T, E: From<Error>>(
+        mut self,
+        body: impl AsyncFnOnce(&mut Transaction<'_>) -> Result<T, E> + Clone,
+    ) -> Result<T, E> {
+        loop {
+            let mut transaction = self.begin().await?;
+            let result = body.clone()(&mut transaction).await;
+            if let Some(result) = self.finish(transaction, result).await {
+                return result;
+            }
         }
     }
 
     /// Begins the transaction of the next attempt.
     pub(crate) async fn begin(&mut self) -> Result<Transaction<'static>> {
         loop {
-            match self.client.transaction().await {
-                Ok(transaction) => return Ok(transaction.guarded()),
+            let begun = match self.concurrent {
+                None => self.client.transaction().await,
+                // No setting of the connection converts this one.
+                Some(0) => {
+                    self.client
+                        .begin_with("BEGIN EXCLUSIVE", TransactionMode::Immediate)
+                        .await
+                }
+                Some(_) => {
+                    self.client
+                        .begin_with(BEGIN_CONCURRENT, TransactionMode::Deferred)
+                        .await
+                }
+            };
+            match begun {
+                Ok(transaction) => {
+                    self.concurrent = self.concurrent.map(|left| left.saturating_sub(1));
+                    return Ok(transaction.guarded());
+                }
+                Err(error)
+                    if self.concurrent > Some(0)
+                        && error.server_code() == Some(ErrorCode::AUTH) =>
+                {
+                    self.concurrent = Some(0);
+                }
                 // The wait for a leader or a connection has already taken the whole retry deadline.
                 Err(error @ (Error::NoLeader { .. } | Error::PoolExhausted { .. })) => {
                     return Err(error);

@@ -6,6 +6,7 @@
 
 mod batch;
 mod baton;
+pub(crate) mod concurrency;
 mod continuation;
 mod error;
 mod model;
@@ -159,6 +160,7 @@ async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refus
         call.headers.contains_key(retraction::HEADER),
         call.delivery.clone(),
     );
+    let concurrency = concurrency::of(&call.headers);
     let has_durations = call.route == "/v3/pipeline";
     let (pipeline, held) = read(service, call, parse::pipeline).await?;
     // Storing SQL cannot be refused later, because the steps that use it have been validated by then.
@@ -175,6 +177,10 @@ async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refus
     .await?;
     stream.validator().pipeline(&pipeline.requests)?;
     stream.has_durations = has_durations;
+    stream.set_concurrency(
+        concurrency,
+        pipeline.requests.iter().flat_map(Request::statements),
+    );
     stream.is_socket = is_socket;
     let streams = Arc::clone(&service.streams);
     let body = body::produce(&service.memory, move |mut out| async move {
@@ -234,6 +240,7 @@ async fn cursor(service: &Service, call: Call) -> Result<Response<Body>, Refusal
         call.headers.contains_key(retraction::HEADER),
         call.delivery.clone(),
     );
+    let concurrency = concurrency::of(&call.headers);
     let (cursor, held) = read(service, call, parse::cursor).await?;
     let first = cursor.batch.first();
     let mut stream = resume(
@@ -246,6 +253,14 @@ async fn cursor(service: &Service, call: Call) -> Result<Response<Body>, Refusal
     )
     .await?;
     stream.validator().batch(&cursor.batch)?;
+    stream.set_concurrency(
+        concurrency,
+        cursor
+            .batch
+            .steps
+            .iter()
+            .filter_map(|it| it.stmt.text.sql.as_deref()),
+    );
     stream.is_socket = is_socket;
     let streams = Arc::clone(&service.streams);
     // A cursor sends the baton first, so the loss has to be predicted unless the response is short.

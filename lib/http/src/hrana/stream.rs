@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ferrolite_memory::{Account, Purpose};
+use ferrolite_sql_text::transaction::{BEGIN_CONCURRENT, Concurrency};
 use ferrolite_sql_text::{Parameters, statements};
 use ferrolite_wire::ErrorCode;
 use hyper::StatusCode;
@@ -58,6 +59,8 @@ pub(crate) struct Stream<S> {
     pub(super) has_lost_counts: bool,
     /// The open transaction was begun with `BEGIN READONLY`.
     only_reads: bool,
+    /// The forms of BEGIN that the current request sends as BEGIN CONCURRENT.
+    concurrency: Concurrency,
     /// The progress of the latest script or batch.
     pub(super) script: ScriptProgress,
 }
@@ -80,6 +83,7 @@ impl<S: Session> Stream<S> {
             commit_error: None,
             has_lost_counts: false,
             only_reads: false,
+            concurrency: Concurrency::Off,
             script: ScriptProgress::new(false),
         }
     }
@@ -137,6 +141,17 @@ impl<S: Session> Stream<S> {
         text.resolve(|sql| Arc::clone(&sql.0), |id| self.stored.get(&id).cloned())
     }
 
+    /// Applies the client's setting to a request. One that also commits holds the lock for no round trip, and stays as it is.
+    pub(super) fn set_concurrency<'a>(
+        &mut self,
+        setting: Concurrency,
+        mut request: impl Iterator<Item = &'a str>,
+    ) {
+        let commits = |sql| Effect::of_first(sql) == Effect::Commits;
+        let is_off = setting == Concurrency::Off || request.any(commits);
+        self.concurrency = if is_off { Concurrency::Off } else { setting };
+    }
+
     /// Whether a statement changes rows or the schema, or commits.
     pub(super) fn is_write(&self, stmt: &Stmt) -> bool {
         let sql = self.sql(&stmt.text);
@@ -149,7 +164,10 @@ impl<S: Session> Stream<S> {
         stmt: &Stmt,
         rows: &mut impl Rows,
     ) -> Result<ExecSummary, RequestError> {
-        let sql = self.sql(&stmt.text)?;
+        let mut sql = self.sql(&stmt.text)?;
+        if self.concurrency.converts(&sql).is_some() && statements(&sql).count() == 1 {
+            sql = BEGIN_CONCURRENT.into();
+        }
         let arguments = &stmt.arguments;
         if !arguments.positional.is_empty() && !arguments.named.is_empty() {
             let message = "cannot combine positional and named arguments";

@@ -178,6 +178,7 @@ impl Service {
         foreign_keys: Arc<ConnectionSettings>,
         admission: Result<(), Refusal>,
     ) -> Result<Response<Body>, Infallible> {
+        let has_valid_option = hrana::concurrency::take_from_path(&mut request);
         let uri = request.uri().clone();
         let mut target = if hrana::socket::is_handshake(request.headers()) {
             Target::of_websocket(uri.path())
@@ -188,6 +189,7 @@ impl Service {
         let routed = self
             .compatibility
             .select_tenant(&mut target, &mut request)
+            .and(has_valid_option)
             .and_then(|()| rqlite::rewrite_dump(&mut target, &mut request));
         let scope = foreign_keys.apply(&target, &mut request);
         let parameters = QueryString::new(request.uri().query());

@@ -79,7 +79,7 @@ impl<R: Record> Slot<R> {
 }
 
 pub(super) struct Cache<R> {
-    relation: Arc<Relation>,
+    pub relation: Arc<Relation>,
     layout: Layout,
     slots: HashMap<i64, Slot<R>>,
     dirty: Vec<i64>,

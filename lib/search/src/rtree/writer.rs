@@ -90,7 +90,11 @@ impl BoxWriter {
         if self.tree.rows.get(store, ceiling)?.is_none() {
             self.flush(store)?;
         }
-        self.tree.rows.unused_key(store)
+        let natural = self.tree.rows.unused_key(store)?;
+        match store.other_rowid(&self.tree.rows.relation, natural) {
+            Some(other) if self.tree.rows.get(store, other)?.is_none() => Ok(other),
+            _ => Ok(natural),
+        }
     }
 
     /// Returns all columns of a row.

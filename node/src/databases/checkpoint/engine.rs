@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_consensus::Index;
-use ferrolite_sql::WriteLock;
+use ferrolite_sql::{Suspension, WriteLock};
 use tokio::time::Instant;
 
 use crate::databases::live::{Committed, LiveDatabase};
@@ -13,6 +13,11 @@ use crate::storage::store::Store;
 
 /// A log view with more frames than this is restarted, which briefly blocks writers.
 const RESTART_FRAMES: u64 = 16_384;
+
+/// With more frames than this, concurrent transactions must give up their snapshots for the restart.
+const OVERDUE_FRAMES: u64 = 2 * RESTART_FRAMES;
+/// Timeout for their running statements.
+const SUSPENSION_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A restart copies at most this many frames while it blocks writers, unless that fails [`CATCH_UP_ROUNDS`] times.
 const MAX_BLOCKING_FRAMES: u64 = 256;
@@ -83,9 +88,10 @@ pub(crate) fn checkpoint<'a>(
                     "readers are retaining too much of the log; invalidating their snapshots"
                 );
                 database.revoke_snapshots();
+                drop(suspend_snapshots(store, database));
             }
         }
-        if !was_busy && database.sql.view().frame_count() > RESTART_FRAMES {
+        if is_overdue(database) || !was_busy && database.sql.view().frame_count() > RESTART_FRAMES {
             start_over(store, database)?;
         }
     }
@@ -93,6 +99,20 @@ pub(crate) fn checkpoint<'a>(
         store.finish(done, |_| true)?;
     }
     Ok(store.mark.done())
+}
+
+fn is_overdue(database: &LiveDatabase) -> bool {
+    database.sql.view().frame_count() > OVERDUE_FRAMES && database.sql.has_private_engines()
+}
+
+/// Releases the snapshots of concurrent transactions, which continue on later ones.
+fn suspend_snapshots<'a>(store: &Store, database: &'a LiveDatabase) -> Suspension<'a> {
+    let suspension = database.sql.suspend_snapshots();
+    let deadline = Instant::now() + SUSPENSION_TIMEOUT;
+    while !suspension.release_all() && store.workers.may_wait() && Instant::now() < deadline {
+        std::thread::sleep(SETTLE_PAUSE);
+    }
+    suspension
 }
 
 fn has_corrupt_pages(store: &Store, database: &LiveDatabase) -> bool {
@@ -129,6 +149,7 @@ fn catch_up(store: &Store, database: &LiveDatabase) -> Result<Option<WriteLock>,
             return Ok(lock);
         }
         drop(lock);
+        drop(is_overdue(database).then(|| suspend_snapshots(store, database)));
         if !store.begin(committed.index)? {
             return Ok(None);
         }
@@ -152,6 +173,7 @@ fn start_over(store: &Store, database: &LiveDatabase) -> Result<(), Error> {
     if !store.begin(database.committed_through().index)? {
         return Ok(());
     }
+    let _suspension = is_overdue(database).then(|| suspend_snapshots(store, database));
     match database.start_over(&lock) {
         Ok(true) => log::debug!(database:% = database.name; "restarted the log view"),
         Ok(false) => {

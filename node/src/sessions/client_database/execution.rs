@@ -59,6 +59,11 @@ impl ClientDatabase {
                     work.leave(route, None);
                     continue;
                 }
+                Route::Concurrent => {
+                    Box::pin(self.await_turn(text, params)).await?;
+                    work.leave(route, None);
+                    continue;
+                }
                 Route::Reader | Route::Inline => self.run_inline(|session| {
                     let rows = ClientSession::inline_rows::<F>;
                     session.with_statement(text, params, work.begin(route), route, rows)

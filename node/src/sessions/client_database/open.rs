@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_sql::ClientState;
+use ferrolite_sql_text::transaction::Concurrency;
 use ferrolite_users::Level;
 use ferrolite_users::schema::is_internal;
 use ferrolite_wire::ErrorCode;
@@ -90,6 +91,7 @@ impl ClientDatabase {
             client_busy_timeout: None,
             interrupts: options.interrupts,
             staleness: options.staleness,
+            concurrency: Concurrency::Off,
             level: options.level,
             user: None,
             functions: None,

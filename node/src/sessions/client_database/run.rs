@@ -8,10 +8,11 @@
 use std::sync::Arc;
 
 use ferrolite_sql_text::lexer::significant_bytes;
+use ferrolite_sql_text::transaction::Concurrency;
 use ferrolite_wire::Value;
 
 use super::ClientDatabase;
-use crate::sessions::client_session::Effect;
+use crate::sessions::client_session::{ClientSession, Effect};
 use crate::sessions::failure::Failure;
 use crate::sessions::params::Params;
 use crate::sessions::result_set::ExecSummary;
@@ -64,8 +65,12 @@ impl ClientDatabase {
         if let Some(claim) = &self.claim {
             claim.begin_statement(significant_bytes(self.sql_of(&text)));
         }
+        if self.concurrency != Concurrency::Off {
+            delivery.original = self.convert_begin(&mut text);
+        }
         let uncached = (!self.find(&mut text)).then(|| text.clone());
         if uncached.is_some()
+            && delivery.original.is_none()
             && self.takes(Route::Shape, &text, params.load())
             && let Params::Small(values) = &mut params
         {
@@ -89,7 +94,7 @@ impl ClientDatabase {
     ) -> Result<(), Failure> {
         let handled = |value, end: usize| F::of_setting(value, end - text.start());
         if let Some((setting, end)) = self.run_setting(text)? {
-            let value = staleness::result_column(setting, self.staleness);
+            let value = staleness::result_column(setting, self.staleness, self.concurrency);
             return delivery.take(handled(value, end)?).await;
         }
         if self.deletes
@@ -116,6 +121,9 @@ impl ClientDatabase {
             }
             let done = self.run_in_session(text, &params, delivery).await;
             let failure = done.as_ref().err().map(|failure| failure.code);
+            if failure.is_some() && self.begins_with(text, &["commit", "end"]) {
+                self.session().map(ClientSession::abandon_concurrent).ok();
+            }
             if (failure.is_some() || self.has_attachments())
                 && Box::pin(self.update_attachments(failure, &attempt)).await?
                 && !delivery.has_output
@@ -140,7 +148,7 @@ struct Delivery<'a, C> {
     client: &'a mut C,
     /// The client has received a part of the result, which rules out a retry.
     has_output: bool,
-    /// The statement that a shape has replaced.
+    /// The statement that a shape or BEGIN CONCURRENT has replaced.
     original: Option<Original>,
 }
 

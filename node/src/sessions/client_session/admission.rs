@@ -11,6 +11,7 @@
 //! - A transaction that begins with a query and is [predicted](crate::databases::live::WritePredictor) to write gets
 //!   the lock first. This is optional: if the lock is not available in time, it reads anyway.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ferrolite_sql::{Error, Exceeded, WriteLock};
@@ -20,6 +21,7 @@ use super::super::failure::Failure;
 use super::super::statements::{CachedStatement, Cost};
 use super::{ClientSession, ExecutionMode, Grants, MAX_BEHIND_BYTES, WRITES};
 use crate::databases::live::Opening;
+use crate::metrics::Client;
 use crate::scheduling::permits::{Permit, Purpose};
 use crate::scheduling::shortage::Job;
 use crate::storage::disk_space::Short;
@@ -38,6 +40,8 @@ pub(crate) enum Blocked {
     NeedsRoom(Purpose),
     /// A transient conflict.
     Retry,
+    /// The checkpointer has suspended the snapshots of concurrent transactions for a moment.
+    Suspended,
     /// This many bytes are waiting for the quorum. No write starts until it has caught up.
     QuorumLag(u64),
     /// The disk is nearly full, but space may be freed soon.
@@ -88,6 +92,17 @@ impl ClientSession {
         if let Some(lock_request) = self.lock_request(cached)? {
             self.get_write_lock(lock_request, lock)?;
         }
+        self.permit(cached, permit, observer, mode)
+    }
+
+    /// Returns the statement's worker permit, if it needs one.
+    pub(super) fn permit(
+        &mut self,
+        cached: &CachedStatement,
+        permit: Option<Permit>,
+        observer: Option<Arc<Client>>,
+        mode: ExecutionMode,
+    ) -> Result<Option<Permit>, Blocked> {
         if let Some(observer) = observer {
             observer.runs_long(&cached.sql, self.sql.has_write_lock());
         }
@@ -137,13 +152,33 @@ impl ClientSession {
         }
     }
 
+    pub(super) fn check_writable(&self, cached: &CachedStatement) -> Result<(), Failure> {
+        match self.refuses_writes && cached.statement.needs_write_lock() {
+            true => Err(Failure::new(
+                ErrorCode::READONLY,
+                "attempt to write a readonly database",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// Acquires the write lock for the replay of a concurrent transaction.
+    pub(super) fn lock_for_replay(
+        &mut self,
+        uses_space: bool,
+        lock: Option<WriteLock>,
+    ) -> Result<(), Blocked> {
+        if !self.sql.has_write_lock() {
+            self.check_room(|| !uses_space)?;
+            self.get_write_lock(LockRequest::Writes, lock)?;
+        }
+        Ok(())
+    }
+
     /// Why the statement needs the write lock, or `None` if it does not need it or already holds it.
     fn lock_request(&mut self, cached: &CachedStatement) -> Result<Option<LockRequest>, Blocked> {
         let statement = &cached.statement;
-        if self.refuses_writes && statement.needs_write_lock() {
-            let message = "attempt to write a readonly database";
-            return Err(Failure::new(ErrorCode::READONLY, message).into());
-        }
+        self.check_writable(cached)?;
         if statement.needs_write_lock()
             && let Some((_, wrote)) = &mut self.opening
         {
@@ -166,13 +201,9 @@ impl ClientSession {
         if upgrades && self.transaction.seen.is_some_and(|seen| seen != state) {
             return Err(Blocked::SnapshotPassed);
         }
-        self.check_disk_space(cached)?;
+        self.check_room(|| statement.frees_space() || statement.is_transaction_control())?;
         if statement.is_vacuum() && !self.sql.in_transaction() {
             self.check_vacuum_space()?;
-        }
-        let behind_bytes = self.handle.behind_bytes();
-        if behind_bytes > MAX_BEHIND_BYTES {
-            return Err(Blocked::QuorumLag(behind_bytes));
         }
         Ok(Some(if upgrades {
             LockRequest::Upgrades
@@ -181,21 +212,18 @@ impl ClientSession {
         }))
     }
 
-    /// Checks that there is disk space for a write.
-    fn check_disk_space(&self, cached: &CachedStatement) -> Result<(), Blocked> {
-        let frees_space = || {
-            cached.statement.frees_space()
-                || cached.statement.is_transaction_control()
-                || self.has_free_pages()
-        };
-        let checked = self.handle.store.space.begin_write(frees_space);
-        checked.map_err(|short| {
-            if short.may_pass {
-                Blocked::LowDiskSpace(short)
-            } else {
-                Failure::from(short).into()
-            }
-        })
+    /// Checks that there is disk space for a write, and that the quorum keeps up.
+    fn check_room(&self, needs_no_space: impl Fn() -> bool) -> Result<(), Blocked> {
+        let space = &self.handle.store.space;
+        match space.begin_write(|| needs_no_space() || self.has_free_pages()) {
+            Err(short) if short.may_pass => return Err(Blocked::LowDiskSpace(short)),
+            checked => checked.map_err(Failure::from)?,
+        }
+        let behind_bytes = self.handle.behind_bytes();
+        match behind_bytes > MAX_BEHIND_BYTES {
+            true => Err(Blocked::QuorumLag(behind_bytes)),
+            false => Ok(()),
+        }
     }
 
     /// Checks that the pages in use fit on the disk twice more. Until VACUUM commits, they are in both the spill file

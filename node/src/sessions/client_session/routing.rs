@@ -26,6 +26,7 @@ impl ClientSession {
             is_repeated: runs >= self.thresholds.runs_before_sharing,
             load,
             in_transaction: sql.in_transaction() || sql.has_write_lock(),
+            is_concurrent: self.concurrency.is_open(),
             has_large_transaction: self.has_large_transaction(),
             has_attachments: sql.has_attachments(),
             is_private: sql.has_private_state()

@@ -60,9 +60,7 @@ impl ClientSession {
         if let Some(mut reader) = readers.take() {
             match reader.sql.renew_snapshot() {
                 Ok(true) => return Some(reader),
-                Ok(false) => drop(tokio::spawn(boxed(
-                    self.handle.workers.run(move || drop(reader)),
-                ))),
+                Ok(false) => self.discard_engine(Some(reader)),
                 Err(_) => {
                     readers.put_back(reader);
                     return None;
@@ -83,7 +81,7 @@ impl ClientSession {
         let allowance = self.thresholds.inline_instructions;
         // A client may have requested a larger cache for itself.
         let suffices = self.sql.max_cached_pages() <= reader.sql.max_cached_pages();
-        let compiled = suffices.then(|| reader.query(&cached.sql, allowance));
+        let compiled = suffices.then(|| reader.query(&cached.sql, Some(allowance)));
         let Some((sql, query)) = compiled.flatten() else {
             // Do not try again with each run.
             (self.shared_reads.streak, cached.own_runs) = (0, 0);
@@ -113,7 +111,15 @@ impl ClientSession {
         result
     }
 
-    fn exchange(
+    /// Closes an engine on another thread, because that frees its schema.
+    pub(super) fn discard_engine(&self, engine: Option<Box<Reader>>) {
+        engine.iter().for_each(|it| it.sql.release_snapshot());
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            drop(runtime.spawn(boxed(self.handle.workers.run(move || drop(engine)))));
+        }
+    }
+
+    pub(super) fn exchange(
         &mut self,
         cached: &mut CachedStatement,
         sql: &mut Box<Session>,
@@ -134,5 +140,6 @@ impl ClientSession {
     pub(crate) fn release_caches(&mut self) {
         self.sql.release_cache();
         self.shared_reads = SharedReads::default();
+        self.concurrency.release_engines();
     }
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolite_sql_text::transaction::Concurrency;
 use ferrolite_users::Level;
 use ferrolite_wire::Value;
 
@@ -65,11 +66,13 @@ impl Client<ResultSet> for Seen {
 struct Forced {
     client: ClientDatabase,
     route: Route,
+    /// All transactions are concurrent. On another route, they take the lock at their first statement.
+    is_concurrent: bool,
     count: usize,
 }
 
 impl Forced {
-    async fn open(node: &Node, route: Route, case: usize) -> Self {
+    async fn open(node: &Node, route: Route, case: usize, is_concurrent: bool) -> Self {
         let options = OpenOptions {
             name: &format!("{route:?}{case}"),
             level: Level::Write,
@@ -79,6 +82,9 @@ impl Forced {
         };
         let mut client = ClientDatabase::lazy(&node.handle, options);
         query(&mut client, "SELECT 1", Vec::new()).await.unwrap();
+        if is_concurrent {
+            client.concurrency = Concurrency::Immediate;
+        }
         let thresholds = &mut client.session().unwrap().thresholds;
         let others = OPTIONAL.into_iter().filter(|it| *it != route);
         thresholds.disabled_routes = others.fold(Routes::NONE, Routes::with);
@@ -88,6 +94,7 @@ impl Forced {
         Self {
             client,
             route,
+            is_concurrent,
             count: 0,
         }
     }
@@ -140,6 +147,14 @@ impl Forced {
         }
         client.session().unwrap().taken_routes = Routes::NONE;
         let mut seen = Seen::default();
+        // Each statement is a transaction, unless the case has begun one.
+        let is_wrapped = self.is_concurrent && is_ordinary && !client.in_transaction();
+        if is_wrapped {
+            client
+                .exec_text("BEGIN CONCURRENT", Vec::new())
+                .await
+                .unwrap();
+        }
         let outcome = if runs > 1
             && !client.in_transaction()
             && client.begins_with(&text, &["insert", "replace", "update", "delete"])
@@ -156,6 +171,13 @@ impl Forced {
             String::new()
         };
         let result = client.query(text, Vec::new(), &mut seen).await;
+        if is_wrapped {
+            let ended = client.exec_text("COMMIT", Vec::new()).await;
+            seen.metadata.push(format!("{ended:?}"));
+            if client.in_transaction() {
+                client.exec_text("ROLLBACK", Vec::new()).await.unwrap();
+            }
+        }
         let session = client.session().unwrap();
         self.count += usize::from(session.taken_routes.has(self.route));
         seen.metadata.push(format!(
@@ -170,6 +192,7 @@ impl Forced {
 /// Each route is given with the least number of statements that must take it.
 async fn replay(routes: &[(Route, usize)], runs: u64) {
     let (mut counts, mut differences) = (vec![0; routes.len()], Vec::new());
+    let is_concurrent = routes[0].0 == Route::Concurrent;
     let every = std::env::var_os("FERROLITE_FULL_TESTS").map_or(12, |_| 1);
     let sample: Vec<_> = cases().into_iter().step_by(every).collect();
     // A node for all cases would have thousands of databases.
@@ -181,13 +204,13 @@ async fn replay(routes: &[(Route, usize)], runs: u64) {
             .await
             .unwrap();
         for (nth, (name, statements)) in cases.iter().enumerate() {
-            let mut plain = Forced::open(&node, Route::Worker, nth).await;
+            let mut plain = Forced::open(&node, Route::Worker, nth, is_concurrent).await;
             let mut expected = Vec::new();
             for (sql, _) in statements {
                 expected.push(plain.run(sql, runs).await);
             }
             for ((route, _), count) in routes.iter().zip(&mut counts) {
-                let mut forced = Forced::open(&node, *route, nth).await;
+                let mut forced = Forced::open(&node, *route, nth, is_concurrent).await;
                 for ((sql, is_fixed), expected) in statements.iter().zip(&expected) {
                     let seen = forced.run(sql, runs).await;
                     if seen.metadata != expected.metadata
@@ -232,4 +255,9 @@ async fn single_statements_give_the_same_answers_on_each_route() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_batch_gives_the_answers_of_its_runs() {
     replay(&[(Route::Batch, 1500)], 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lone_concurrent_transaction_gives_the_answers_of_a_locked_one() {
+    replay(&[(Route::Concurrent, 5000)], 1).await;
 }

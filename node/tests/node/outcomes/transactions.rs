@@ -163,3 +163,23 @@ async fn a_session_without_checks_behaves_like_sqlite() {
     session.execute(CREDIT, ()).await.unwrap();
     assert_eq!(fixture.committed("t").await, 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_fourth_attempt_of_a_concurrent_transaction_has_no_conflict() {
+    on_each_route(async |fixture| {
+        let client = fixture.client().await;
+        let count = client.transact_concurrent(async |transaction| {
+            let count: i64 = transaction.query_one("SELECT count(*) FROM t", ()).await?;
+            let other = "PRAGMA busy_timeout = 0; INSERT INTO t VALUES (NULL, 0)";
+            let other = fixture.observer.session().await?.execute(other, ()).await;
+            assert_eq!(other.is_ok(), count < 3);
+            transaction
+                .execute("INSERT INTO t VALUES (NULL, ?)", (count,))
+                .await?;
+            Ok::<_, Error>(count)
+        });
+        assert_eq!(count.await.unwrap(), 3);
+        assert_eq!(fixture.committed("t WHERE a > 0").await, 1);
+    })
+    .await;
+}

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 _T = TypeVar("_T")
 _CursorT = TypeVar("_CursorT", bound=Cursor)
 
-_ISOLATION_LEVELS = ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE")
+_ISOLATION_LEVELS = ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT")
 
 
 class Connection(ConnectionBase, CompatibilityMethods):
@@ -241,19 +241,21 @@ class Connection(ConnectionBase, CompatibilityMethods):
             raise
         return False
 
-    def transact(self, function: Callable[[Self], _T], *, timeout: float | None = None) -> _T:
+    def transact(self, function: Callable[[Self], _T], *, timeout: float | None = None, concurrent: bool = False) -> _T:
         """Calls function(connection) in a write transaction, commits, and returns its result.
 
         If a failover or another writer makes that fail, all of it is repeated for up to timeout seconds, by default
         failover_timeout. An unknown outcome is never retried. The function should have no other side effects.
+
+        A concurrent transaction holds no lock, and is repeated after a conflict. Its fourth attempt takes the lock.
         """
         channel = self._checked()
-        retries = Retries(channel.source.failover_timeout if timeout is None else timeout)
+        retries = Retries(channel.source.failover_timeout if timeout is None else timeout, concurrent)
         with channel.lock:
             self._check_idle("transact()")
             while True:
                 try:
-                    self._begin_guarded()
+                    self._begin_guarded(retries.mode)
                     result = function(self)
                     self._commit_guarded()
                     return result
@@ -264,9 +266,9 @@ class Connection(ConnectionBase, CompatibilityMethods):
                         raise
                 time.sleep(pause)
 
-    def _begin_guarded(self) -> None:
+    def _begin_guarded(self, mode: str) -> None:
         channel = self._checked()
-        channel.command("BEGIN IMMEDIATE")
+        channel.command(f"BEGIN {mode}")
         channel.is_guarded = True
 
     def _commit_guarded(self) -> None:

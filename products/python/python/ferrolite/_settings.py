@@ -15,6 +15,7 @@ SCHEME = "ferrolite://"
 DEFAULT_DATABASE = "main"
 _DEFAULT_PORT = 9001
 _DEFAULT_FAILOVER_TIMEOUT = 10.0
+_CONCURRENT_VALUES = ("off", "deferred", "immediate", "on", "true", "false", "yes", "no", "1", "0")
 
 
 class ClientSettings(NamedTuple):
@@ -51,6 +52,7 @@ class Access(NamedTuple):
     tls_cert: File | None = None
     tls_key: File | None = None
     failover_timeout: float | str | None = None
+    concurrent: bool | str | None = None
 
     def login(self) -> tuple[str, str] | None:
         if self.token is not None:
@@ -70,6 +72,11 @@ class Access(NamedTuple):
                 raise ValueError("a client certificate requires tls_cert, tls_key and tls_ca")
             identity = self.tls_cert, self.tls_key
         timeout = _DEFAULT_FAILOVER_TIMEOUT if self.failover_timeout is None else float(self.failover_timeout)
+        if self.concurrent is not None:
+            value = str(self.concurrent).lower() or "on"
+            if value not in _CONCURRENT_VALUES:
+                raise ValueError("concurrent must be off, deferred or immediate")
+            setup += f"; PRAGMA ferrolite_concurrent = {value}"
         return ClientSettings(database, servers, self.login(), self.tls_ca, identity, timeout, setup)
 
 

@@ -406,14 +406,16 @@ class Connection:
     async def interrupt(self) -> None:
         self._connection.interrupt()
 
-    async def transact(self, function: Callable[[Connection], Awaitable[_T]], *, timeout: float | None = None) -> _T:
+    async def transact(
+        self, function: Callable[[Connection], Awaitable[_T]], *, timeout: float | None = None, concurrent: bool = False
+    ) -> _T:
         """Awaits function(connection) in a write transaction. No other task may use the connection meanwhile."""
         connection = self._connection
-        retries = Retries(connection._opened().source.failover_timeout if timeout is None else timeout)
+        retries = Retries(connection._opened().source.failover_timeout if timeout is None else timeout, concurrent)
         await self._call(lambda: connection._check_idle("transact()"))
         while True:
             try:
-                await self._call(connection._begin_guarded)
+                await self._call(lambda: connection._begin_guarded(retries.mode))
                 result = await function(self)
                 await self._call(connection._commit_guarded, ends=True)
                 return result

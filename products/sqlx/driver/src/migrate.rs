@@ -113,7 +113,7 @@ impl FerroliteConnection {
         loop {
             let mut transaction = match self.is_in_transaction() {
                 true => self.begin().await?,
-                false => match self.begin_with("BEGIN IMMEDIATE").await {
+                false => match self.begin_with("BEGIN EXCLUSIVE").await {
                     Err(error) if waits_for(&error).await => continue,
                     begun => begun?,
                 },

@@ -8,6 +8,7 @@ extern crate sqlx_ferrolite as sqlx;
 #[path = "../../../../node/tests/node/outcomes/await_points.rs"]
 mod await_points;
 mod cancellation;
+mod concurrent;
 mod failover;
 mod migrations;
 mod queries;

@@ -68,6 +68,8 @@ pub struct SessionContext {
     pub pending_keys: PendingKeys,
     /// The keys to check once the row that REPLACE is writing exists.
     pub replace_orphans: PendingKeys,
+    /// The session has run a concurrent transaction, so its programs can use reserved rowids.
+    pub reserves_rowids: AtomicBool,
     /// Set only by tests that switch rules off or record them.
     pub trace: OnceLock<Trace>,
 }
@@ -110,6 +112,7 @@ impl SessionContext {
             triggered: Mutex::default(),
             pending_keys: PendingKeys::default(),
             replace_orphans: PendingKeys::default(),
+            reserves_rowids: AtomicBool::new(false),
             trace: OnceLock::new(),
         })
     }

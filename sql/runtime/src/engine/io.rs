@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 
 use super::dependencies::DatabaseReads;
 use super::environment::Environment;
+use super::inputs;
 use super::pins::Pin;
 use super::reader;
 use super::savepoints::{self, Writer};
@@ -201,14 +202,15 @@ impl Clock for EngineIo {
     }
 
     fn current_time_wall_clock(&self) -> WallClockInstant {
-        let Some(given) = &self.environment else {
-            return self.platform.current_time_wall_clock();
-        };
-        let time = given.wall_clock();
-        WallClockInstant {
-            secs: i64::try_from(time.as_secs()).unwrap_or(i64::MAX),
-            micros: time.subsec_micros(),
-        }
+        inputs::time(
+            || match self.environment.as_ref().map(|it| it.wall_clock()) {
+                None => self.platform.current_time_wall_clock(),
+                Some(time) => WallClockInstant {
+                    secs: i64::try_from(time.as_secs()).unwrap_or(i64::MAX),
+                    micros: time.subsec_micros(),
+                },
+            },
+        )
     }
 }
 
@@ -251,18 +253,21 @@ impl IO for EngineIo {
     }
 
     fn generate_random_number(&self) -> i64 {
-        match &self.environment {
+        inputs::random(|| match &self.environment {
             None => self.platform.generate_random_number(),
             Some(given) => given.random().cast_signed(),
-        }
+        })
     }
 
     fn fill_bytes(&self, dest: &mut [u8]) {
-        let Some(given) = &self.environment else {
+        if self.environment.is_none() && !inputs::is_active() {
             return self.platform.fill_bytes(dest);
-        };
+        }
         for chunk in dest.chunks_mut(8) {
-            for (byte, random) in chunk.iter_mut().zip(given.random().to_le_bytes()) {
+            for (byte, random) in chunk
+                .iter_mut()
+                .zip(self.generate_random_number().to_le_bytes())
+            {
                 *byte = random;
             }
         }

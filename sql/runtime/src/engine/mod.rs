@@ -3,11 +3,13 @@
 pub mod dependencies;
 pub mod environment;
 pub mod first_page;
+pub mod inputs;
 pub mod io;
 pub mod packed;
 pub mod page_caches;
 pub mod pins;
 pub mod reader;
+pub mod rowids;
 pub mod savepoints;
 pub mod scratch_io;
 pub mod spills;

@@ -56,6 +56,10 @@ impl Pins {
         pin
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.all.lock().iter().all(|it| it.strong_count() == 0)
+    }
+
     pub fn suspend(&self) -> Suspension<'_> {
         self.suspensions.fetch_add(1, Ordering::SeqCst);
         Suspension(self)

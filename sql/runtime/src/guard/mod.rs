@@ -66,6 +66,8 @@ pub struct Marks {
     pub(crate) rollback: bool,
     /// `TEMP`, `TEMPORARY`: the statement may involve tables that only its session has.
     pub temporary: bool,
+    /// The statement is BEGIN CONCURRENT.
+    pub concurrent: bool,
 }
 
 impl Marks {
@@ -202,10 +204,6 @@ fn inspect_words(sql: &str) -> Result<Kind, Error> {
             {
                 allow(Kind::BeginWrite)
             }
-            Some(word) if word.eq_ignore_ascii_case("concurrent") => refuse(
-                "BEGIN CONCURRENT",
-                "a replicated database has one writer at a time",
-            ),
             _ => allow(Kind::Begin),
         },
         b"commit" | b"end" => allow(Kind::Commit),

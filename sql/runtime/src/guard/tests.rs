@@ -10,7 +10,6 @@ fn refuses_what_leaves_the_replicated_world() {
         "explain vacuum into 'x'",
         "EXPLAIN QUERY PLAN VACUUM INTO 'x'",
         "VACUUM main INTO 'x'",
-        "BEGIN CONCURRENT",
         " ; /* one */ ; VACUUM INTO 'x'",
     ] {
         let error = inspect(sql).unwrap_err();

@@ -10,6 +10,8 @@ use limbo_core::{Connection, LimboError, Row};
 use super::State;
 use super::statements::Action;
 use crate::context::attached::Attachment;
+use crate::engine::inputs;
+use crate::engine::rowids::TableKey;
 use crate::{budget, context, error};
 
 /// The cost of starting a nested statement, in instructions.
@@ -70,6 +72,10 @@ impl<'a> SessionStore<'a> {
 }
 
 impl Store for SessionStore<'_> {
+    fn other_rowid(&self, relation: &Relation, natural: i64) -> Option<i64> {
+        inputs::is_active().then(|| inputs::other_rowid(TableKey::of(&relation.table), natural))?
+    }
+
     fn scan(
         &self,
         relation: &Arc<Relation>,

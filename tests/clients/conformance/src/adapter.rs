@@ -21,6 +21,8 @@ pub(crate) struct Adapter {
     input: Mutex<ChildStdin>,
     output: Mutex<BufReader<ChildStdout>>,
     servers: Vec<String>,
+    /// With its options.
+    database: &'static str,
     /// The number of requests so far.
     sent: Cell<u64>,
     /// The request of each connection that has no report yet.
@@ -39,6 +41,7 @@ impl Adapter {
         client: Client,
         command: &mut Command,
         servers: Vec<String>,
+        is_concurrent: bool,
     ) -> Result<Self> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let spawned = command.kill_on_drop(true).spawn();
@@ -52,6 +55,14 @@ impl Adapter {
             )),
             _process: process,
             servers,
+            database: match (
+                is_concurrent && client.has(Trait::Concurrent),
+                &*client.protocol,
+            ) {
+                (false, _) => "default",
+                (true, "dqlite") => "default?concurrent",
+                (true, _) => "default/concurrent",
+            },
             sent: Cell::new(0),
             pending: RefCell::default(),
         })
@@ -122,7 +133,7 @@ impl Adapter {
         let request = Request {
             connection,
             servers,
-            database: "default".to_owned(),
+            database: self.database.to_owned(),
             method,
             statements,
             cancel,

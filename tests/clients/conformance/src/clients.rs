@@ -45,6 +45,8 @@ pub(crate) enum Trait {
     AtomicScripts,
     /// It silently sends a request again, to the same node, when its connection breaks.
     Resends,
+    /// Its URL or database name takes the option `concurrent`.
+    Concurrent,
 }
 
 pub(crate) fn named(name: &str) -> Result<Client, String> {

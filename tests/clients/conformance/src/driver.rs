@@ -71,6 +71,7 @@ pub async fn run(options: &Options) -> Result<bool> {
             client,
             command.stderr(log),
             cluster.addresses(),
+            (seed + adapters.len() as u64).is_multiple_of(2),
         )?);
     }
     let (load, mut tasks) = Load::start(adapters, &mut rng);

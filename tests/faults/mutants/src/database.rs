@@ -1,5 +1,6 @@
 //! The database suite: defects that the cluster simulator should detect.
 
+mod concurrent;
 mod engine;
 mod log;
 mod own;
@@ -34,6 +35,7 @@ const LAYERS: &[(&str, &[Mutant])] = &[
     ("engine", engine::MUTANTS),
     ("replica", replica::MUTANTS),
     ("reads", reads::MUTANTS),
+    ("concurrent", concurrent::MUTANTS),
 ];
 
 /// All mutants, with their layers.
@@ -75,6 +77,7 @@ pub fn circumstances(mutant: &str) -> &'static [&'static str] {
         "repair-takes-any" => &["--with", "rot,misdirected-write"],
         "shrink-forgotten" => &["--workload", "grammar"],
         "uncommitted-checkpointed" => &["--with", "stall"],
+        _ if mutant.starts_with("replay-") => &["--workload", "append", "--with", "concurrent"],
         _ => &[],
     }
 }

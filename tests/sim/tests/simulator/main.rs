@@ -330,6 +330,44 @@ fn unconfirmed_follower_reads_are_detected() {
     assert!(failure.starts_with("register: "), "{failure}");
 }
 
+/// The checkers accept histories in which concurrent transactions meet each other, ordinary writers and failing leaders.
+#[test]
+fn concurrent_transactions_are_serializable() {
+    let loads = [
+        "bank",
+        "append",
+        "monotonic",
+        "long-fork",
+        "search",
+        "grammar",
+    ];
+    let plan = |(seed, load): (u64, &&str)| Plan {
+        faults: [
+            Fault::Concurrent,
+            Fault::Crash,
+            Fault::Transfer,
+            Fault::Clients,
+        ]
+        .into(),
+        nodes: 3,
+        clients: 5,
+        time: Duration::from_secs(4),
+        ..Plan::draw(seed, Some(load.parse().unwrap()))
+    };
+    let plans: Vec<_> = (1..=repetitions(6, 12))
+        .zip(loads.iter().cycle())
+        .map(plan)
+        .collect();
+    let conflicts = AtomicU64::new(0);
+    let failures = run_each(&plans, |report| {
+        let count = report.counts.faults.get(&Fault::Concurrent);
+        conflicts.fetch_add(count.copied().unwrap_or(0), Ordering::Relaxed);
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    let conflicts = conflicts.into_inner();
+    assert!(conflicts >= 10, "only {conflicts} conflicts");
+}
+
 /// All guarantees hold under the faults that these seeds generate.
 #[test]
 fn seeds() {

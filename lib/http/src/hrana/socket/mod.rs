@@ -104,7 +104,7 @@ pub(crate) fn accept(
     response.extensions_mut().insert(Upgrade {
         version: offered.map_or(1, |(_, version)| version),
         database: database.to_owned(),
-        headers: [AUTHORIZATION, CONNECTION_ID]
+        headers: [AUTHORIZATION, CONNECTION_ID, super::concurrency::HEADER]
             .into_iter()
             .filter_map(|name| Some((name.clone(), headers.get(name)?.clone())))
             .chain([(super::retraction::HEADER, 1.into())])

@@ -12,7 +12,7 @@ from functools import cached_property
 from types import TracebackType
 from typing import Any
 
-from django.db.backends.sqlite3 import base
+from django.db.backends.sqlite3 import base, schema
 from django.db.utils import DatabaseErrorWrapper
 from django.utils.asyncio import async_unsafe
 from django.utils.dateparse import parse_date, parse_datetime, parse_time
@@ -72,6 +72,13 @@ class _ErrorWrapper(DatabaseErrorWrapper):
         super().__exit__(kind, error, traceback)
 
 
+class DatabaseSchemaEditor(schema.DatabaseSchemaEditor):
+    def __enter__(self) -> Any:
+        """A migration is not retried, so it holds the write lock on any connection."""
+        with self.connection.transactions("EXCLUSIVE"):
+            return super().__enter__()
+
+
 class DatabaseWrapper(base.DatabaseWrapper):
     # The vendor stays "sqlite", which selects the SQL of Django and of third-party packages.
     display_name = "Ferrolite"
@@ -79,6 +86,8 @@ class DatabaseWrapper(base.DatabaseWrapper):
     client_class = DatabaseClient
     creation_class = DatabaseCreation
     features_class = DatabaseFeatures
+    SchemaEditorClass = DatabaseSchemaEditor
+    transaction_modes = base.DatabaseWrapper.transaction_modes | {"CONCURRENT"}
 
     connection: ferrolite.Connection | None
     transaction_mode: str | None
@@ -121,6 +130,9 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def is_in_memory_db(self) -> bool:
         return not self.is_in_cluster() and bool(super().is_in_memory_db())
 
+    def has_concurrent_mode(self) -> bool:
+        return str(self.settings_dict["OPTIONS"].get("transaction_mode")).upper() == "CONCURRENT"
+
     def is_in_cluster(self) -> bool:
         """Whether NAME is a database among others, and not a path."""
         return is_url(self.settings_dict["NAME"]) or self.settings_dict["OPTIONS"].get("node") is not None
@@ -130,10 +142,10 @@ class DatabaseWrapper(base.DatabaseWrapper):
         return self.connection.cursor(Cursor)
 
     @contextlib.contextmanager
-    def immediate_transactions(self) -> Iterator[None]:
-        """Makes the atomic blocks inside take the write lock at once."""
+    def transactions(self, mode: str | None) -> Iterator[None]:
+        """Gives the atomic blocks inside this kind of BEGIN."""
         self.ensure_connection()
-        mode, self.transaction_mode = self.transaction_mode, "IMMEDIATE"
+        mode, self.transaction_mode = self.transaction_mode, mode
         try:
             yield
         finally:

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ferrolite_client::{Builder, DEFAULT_DATABASE};
+use ferrolite_sql_text::transaction::Concurrency;
 use sqlx_core::Url;
 use sqlx_core::error::BoxDynError;
 use sqlx_core::percent_encoding::percent_decode_str;
@@ -15,7 +16,7 @@ const DEFAULT_PORT: u16 = 9001;
 const FORM: &str = "expected ferrolite://HOST:PORT/DATABASE, with any special characters percent-encoded. For a local \
                     database, embed a node and use from_client";
 const OPTIONS: &str =
-    "server, user, password, token, tls_ca, tls_cert, tls_key, failover_timeout and mode";
+    "server, user, password, token, tls_ca, tls_cert, tls_key, failover_timeout, mode and concurrent";
 
 type Options = BTreeMap<String, String>;
 
@@ -48,6 +49,10 @@ pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> 
         Some("ro") => true,
         Some(_) => return Err("mode must be ro, rw or rwc".into()),
     };
+    let concurrency = options.remove("concurrent").map(|value| match value.as_str() {
+        "" => Ok(Concurrency::Immediate),
+        value => Concurrency::parse(value).ok_or("concurrent must be off, deferred or immediate"),
+    });
     let database = match path.trim_end_matches('/') {
         "" => DEFAULT_DATABASE.to_owned(),
         name => decoded(name)?,
@@ -55,7 +60,10 @@ pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> 
     // All connections of a pool share this builder, and so stay with one cluster.
     let builder = builder(options)?.servers(&servers);
     let source = Source::Servers(servers, Box::new(builder));
-    let parsed = FerroliteConnectOptions::with_source(database, source);
+    let mut parsed = FerroliteConnectOptions::with_source(database, source);
+    if let Some(concurrency) = concurrency {
+        parsed = parsed.pragma("ferrolite_concurrent", concurrency?.name());
+    }
     Ok(match is_read_only {
         true => parsed.read_only(true),
         false => parsed,
