@@ -172,16 +172,17 @@ pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &Statement
         true => statement,
         false => attached::program::check(client, statement, info.attached)?,
     };
-    let statement = match client.reserves_rowids.load(Ordering::Relaxed) {
-        true => reserved_rowids::add(statement)?,
-        false => statement,
-    };
     temporary_reload::undoable(statement)
 }
 
-/// Runs the rules on programs, and adds the function guards.
+/// Runs the rules on programs, and adds the function guards and the choice of rowids.
 fn adjust<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo) -> Result<S> {
-    ferrolite_sql_functions::add_checks(programs::adjust(statement, info, client.trace.get())?)
+    let statement = programs::adjust(statement, info, client.trace.get())?;
+    let statement = ferrolite_sql_functions::add_checks(statement)?;
+    match client.reserves_rowids.load(Ordering::Relaxed) {
+        true => reserved_rowids::add(statement),
+        false => Ok(statement),
+    }
 }
 
 impl Dialect {

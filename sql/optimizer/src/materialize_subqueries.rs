@@ -109,11 +109,12 @@ impl<'s> Materialize<'s> {
         for join in &mut from.joins {
             let is_met_once = properties::called(&join.table)
                 .is_some_and(|name| self.reached_once.contains(name.as_str()));
-            built.push(
-                (is_repeated || !is_met_once) && self.independent(&mut join.table)?.is_some(),
-            );
+            built.push(match is_repeated || !is_met_once {
+                true => self.independent(&mut join.table)?,
+                false => None,
+            });
         }
-        let Some(first_built) = built.iter().position(|is_built| *is_built) else {
+        let Some(first_built) = built.iter().position(Option::is_some) else {
             return Ok(());
         };
         let mut known = Vec::new();
@@ -131,10 +132,16 @@ impl<'s> Materialize<'s> {
             if !may_end_early {
                 made.extend(self.beginning(from, first_built, &known)?);
             }
-            is_asked = has_rows(from, &known);
+            let mut joins = from.joins.iter().zip(&built);
+            let is_inner =
+                joins.all(|(join, built)| built.is_none() || !properties::is_left(join.operator));
+            // An empty subquery ends an inner join, so reading a whole second table first would gain nothing.
+            is_asked = has_rows(from, &known, |table| {
+                !is_inner || self.is_looked_up(table, &known)
+            });
         }
-        for (nth, (join, is_built)) in from.joins.iter_mut().zip(built).enumerate() {
-            let Some(look) = self.independent(&mut join.table)?.filter(|_| is_built) else {
+        for (nth, (join, look)) in from.joins.iter_mut().zip(built).enumerate() {
+            let Some(look) = look else {
                 continue;
             };
             let is_inner = !properties::is_left(join.operator);
@@ -173,6 +180,34 @@ impl<'s> Materialize<'s> {
         }
         let own = about(known, &[&from.select]);
         Ok(build(&mut from.select, own))
+    }
+
+    /// Whether a condition compares the rowid of a table, or the first column of one of its indexes, for equality.
+    fn is_looked_up(&self, table: &SelectTable, known: &[(Expr, ExprProperties)]) -> bool {
+        let (SelectTable::Table(name, ..), Some(called)) = (table, properties::called(table))
+        else {
+            return false;
+        };
+        let name = name.name.as_str();
+        let is_key = |expr: &Expr| match expr {
+            Expr::Qualified(of, column) if of.as_str() == called.as_str() => {
+                let definition = self.schema.get_table(MAIN, name);
+                let found = definition
+                    .as_ref()
+                    .and_then(|it| it.get_column_by_name(column.as_str()));
+                found.is_none_or(|(position, column)| {
+                    let mut indexes = self.schema.get_indices(MAIN, name);
+                    column.is_rowid_alias()
+                        || indexes.any(|it| {
+                            it.columns
+                                .first()
+                                .is_some_and(|it| it.pos_in_table == position)
+                        })
+                })
+            }
+            _ => false,
+        };
+        (known.iter()).any(|(it, _)| matches!(it, Expr::Binary(left, Operator::Equals, right) if is_key(left) || is_key(right)))
     }
 
     /// Returns the properties of a subquery if it is uncorrelated.
@@ -235,12 +270,20 @@ pub(crate) fn seemingly_many() -> JoinedSelectTable {
     }
 }
 
-/// Builds a test of whether the first tables of a join have any row, if conditions may leave none.
-fn has_rows(from: &mut FromClause, known: &[(Expr, ExprProperties)]) -> Option<Box<Expr>> {
-    let first = properties::tables(from).take_while(|(table, operator)| {
-        matches!(table, SelectTable::Table(..)) && !properties::is_left(*operator)
-    });
-    let first: Vec<&SelectTable> = first.map(|(table, _)| &*table).collect();
+/// Builds a test of whether the first tables of a join have any row, if conditions may leave none. It ends before a table that is not `worthwhile`.
+fn has_rows(
+    from: &mut FromClause,
+    known: &[(Expr, ExprProperties)],
+    worthwhile: impl Fn(&SelectTable) -> bool,
+) -> Option<Box<Expr>> {
+    let first = properties::tables(from)
+        .enumerate()
+        .take_while(|(nth, (table, operator))| {
+            matches!(table, SelectTable::Table(..))
+                && !properties::is_left(*operator)
+                && (*nth == 0 || worthwhile(table))
+        });
+    let first: Vec<&SelectTable> = first.map(|(_, (table, _))| &*table).collect();
     let own = about(known, &first)?;
     Some(exists(first.into_iter().cloned(), Some(own)))
 }

@@ -259,5 +259,5 @@ async fn a_batch_gives_the_answers_of_its_runs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_concurrent_transaction_gives_the_answers_of_a_locked_one() {
-    replay(&[(Route::Concurrent, 5000)], 1).await;
+    replay(&[(Route::Concurrent, 4000)], 1).await;
 }

@@ -3,7 +3,7 @@
 //! Every element is unique, so a list reveals the order of the transactions that wrote it, and a read reveals exactly
 //! which prefix of that order it saw. The checker (`check::serializable`) relies on this.
 //!
-//! Depending on its key, a list is stored as text in one row, which each append extends, or as rows whose rowids follow
+//! Depending on its key, a list is stored as text in one row, which each append extends, or as rows whose positions follow
 //! the order of the transactions. A list is retired after a fixed number of appends, so reads stay short in long runs.
 
 use std::cell::RefCell;
@@ -18,14 +18,16 @@ use crate::value::Value;
 
 pub(crate) const CREATE_TEXT: &str =
     "CREATE TABLE IF NOT EXISTS append_text(key INTEGER PRIMARY KEY, list TEXT NOT NULL)";
-pub(crate) const CREATE_ROWS: &str = "CREATE TABLE IF NOT EXISTS append_row(id INTEGER PRIMARY KEY, key INTEGER NOT NULL, element INTEGER NOT NULL)";
+pub(crate) const CREATE_ROWS: &str = "CREATE TABLE IF NOT EXISTS append_row(id INTEGER PRIMARY KEY, key INTEGER NOT NULL, element INTEGER NOT NULL, position INTEGER NOT NULL)";
 pub(crate) const CREATE_INDEX: &str =
-    "CREATE INDEX IF NOT EXISTS append_row_by_key ON append_row(key, id)";
+    "CREATE INDEX IF NOT EXISTS append_row_by_key ON append_row(key, position)";
 pub(crate) const APPEND_TEXT: &str = "INSERT INTO append_text(key, list) VALUES (?, ?) \
     ON CONFLICT(key) DO UPDATE SET list = list || ' ' || excluded.list";
-pub(crate) const APPEND_ROW: &str = "INSERT INTO append_row(key, element) VALUES (?, ?)";
+/// The rowids of concurrent transactions are not in the order of their commits.
+pub(crate) const APPEND_ROW: &str = "INSERT INTO append_row(key, element, position) \
+    VALUES (?1, ?2, coalesce((SELECT max(position) FROM append_row WHERE key = ?1), 0) + 1)";
 pub(crate) const READ_TEXT: &str = "SELECT list FROM append_text WHERE key = ?";
-pub(crate) const READ_ROWS: &str = "SELECT element FROM append_row WHERE key = ? ORDER BY id";
+pub(crate) const READ_ROWS: &str = "SELECT element FROM append_row WHERE key = ? ORDER BY position";
 
 /// The number of active lists.
 const LISTS: usize = 6;
