@@ -12,7 +12,7 @@
 //! newest, or whether the database has been closed or replaced since. The cache is cleared only when the log itself may
 //! have changed, because leadership was lost.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -28,6 +28,8 @@ const MAX_BYTES: usize = 64 << 20;
 /// Maximum number of additional pages of which only the position is kept. That many full pages fill as much log as
 /// deltas can refer back over.
 const MAX_POSITIONS: usize = 16_384;
+/// The number of replaced images that are kept for the snapshots of open transactions.
+const MAX_REPLACED: usize = 128;
 
 /// An image of a page, and its position in the log.
 #[derive(Debug, Clone)]
@@ -67,6 +69,8 @@ struct State {
     order: BTreeMap<u64, (Arc<str>, u32)>,
     /// The same for pages of which only the position is kept.
     places: BTreeMap<u64, (Arc<str>, u32)>,
+    /// The images that were replaced last, oldest first.
+    replaced: VecDeque<Logged>,
     next: u64,
     bytes: usize,
     /// No delta refers to an entry before this one.
@@ -107,6 +111,11 @@ impl State {
             self.bytes -= before.logged.image.len();
             self.order.remove(&before.used);
             self.places.remove(&before.used);
+            if !before.logged.image.is_empty() {
+                self.replaced
+                    .drain(..self.replaced.len().saturating_sub(MAX_REPLACED - 1));
+                self.replaced.push_back(before.logged);
+            }
         }
     }
 
@@ -206,8 +215,9 @@ impl PageImageCache {
     pub(crate) fn at(&self, database: &str, page_no: u32, place: FrameLocation) -> Option<Bytes> {
         let state = self.state.lock();
         let kept = state.databases.get(database)?.get(&page_no)?;
-        let is_here = kept.logged.place == place && !kept.logged.image.is_empty();
-        is_here.then(|| kept.logged.image.clone())
+        let mut images = std::iter::once(&kept.logged).chain(state.replaced.iter().rev());
+        let found = images.find(|it| it.place == place && !it.image.is_empty());
+        found.map(|it| it.image.clone())
     }
 
     /// Stores an image, replacing the previous one, and evicts the least recently written pages.

@@ -80,6 +80,7 @@ pub struct Session {
     savepoints: Arc<Savepoints>,
     pending_savepoints: Mutex<Vec<String>>,
     last_rowid: &'static last_rowid::Setter,
+    reported_rowid: Option<i64>,
     has_private_state: AtomicBool,
     budget: Arc<Budget>,
     /// The budget's limit for values, which each step needs.
@@ -123,6 +124,7 @@ impl Session {
             savepoints,
             pending_savepoints: Mutex::default(),
             last_rowid: last_rowid::Setter::get()?,
+            reported_rowid: None,
             has_private_state: AtomicBool::new(false),
             budget: Arc::default(),
             max_value_bytes: AtomicUsize::new(0),

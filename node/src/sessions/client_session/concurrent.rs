@@ -2,7 +2,7 @@
 //!
 //! Meanwhile the client's own session has an empty deferred transaction, so the rest of the node sees an ordinary open one.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use ferrolite_sql::Error;
 use ferrolite_wire::Value;
@@ -22,6 +22,8 @@ use crate::sessions::text::Text;
 const MAX_CONFLICTS: u8 = 3;
 /// A transaction that has written takes the lock after this many instructions, about 50 ms. Its replay would hold the lock for as long.
 const MAX_INSTRUCTIONS: u64 = 1_500_000;
+
+static BEGIN: LazyLock<Arc<str>> = LazyLock::new(|| "BEGIN".into());
 
 /// A session's state for concurrent transactions.
 #[derive(Debug, Default)]
@@ -222,7 +224,9 @@ impl ClientSession {
             engine.sql.set_counters(transcript.counters);
             let lock = engine.sql.database().write_queue().try_take();
             engine.sql.take_write_lock(lock.ok_or(Error::Interrupted)?);
-            control(&engine.sql, "BEGIN")?;
+            let (session, begin) = engine.statement(&BEGIN, None).ok_or(Error::Interrupted)?;
+            session.step(&mut begin.statement)?;
+            begin.statement.reset()?;
             engine.sql.set_allowance(allowance);
             let schema_version = engine.sql.schema_version();
             transcript.check(schema_version, |entry| {

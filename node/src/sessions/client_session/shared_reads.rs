@@ -87,7 +87,7 @@ impl ClientSession {
             (self.shared_reads.streak, cached.own_runs) = (0, 0);
             return run(self, cached);
         };
-        sql.set_counters(self.sql.counters());
+        sql.report_counters(self.sql.counters());
         self.exchange(cached, sql, query);
         let result = run(self, cached);
         self.exchange(cached, sql, query);
