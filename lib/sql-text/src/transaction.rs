@@ -58,6 +58,9 @@ impl Control {
 /// Begins a transaction that does not hold the write lock.
 pub const BEGIN_CONCURRENT: &str = "BEGIN CONCURRENT";
 
+/// Replaces a deferred BEGIN. A transaction that cannot start as a concurrent one stays deferred.
+pub const BEGIN_CONCURRENT_OR_DEFERRED: &str = "BEGIN CONCURRENT /* or deferred */";
+
 /// The strongest BEGIN that a connection turns into [`BEGIN_CONCURRENT`]. BEGIN EXCLUSIVE always takes the lock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Concurrency {
@@ -100,18 +103,23 @@ impl Concurrency {
         }
     }
 
-    /// If this setting converts the first statement of `sql`, returns the offset after it.
-    pub fn converts(self, sql: &str) -> Option<usize> {
+    /// If this setting converts the first statement of `sql`, returns its replacement and the offset after it.
+    pub fn converts(self, sql: &str) -> Option<(&'static str, usize)> {
         if self == Self::Off {
             return None;
         }
         let mut tokens = Scanner::new(sql).skip_while(|it| it.is(";")).peekable();
         tokens.next_if(|it| it.is("begin"))?;
-        tokens.next_if(|it| it.is("deferred") || self == Self::Immediate && it.is("immediate"));
+        let mode =
+            tokens.next_if(|it| it.is("deferred") || self == Self::Immediate && it.is("immediate"));
+        let begin = match mode.is_some_and(|it| it.is("immediate")) {
+            true => BEGIN_CONCURRENT,
+            false => BEGIN_CONCURRENT_OR_DEFERRED,
+        };
         tokens.next_if(|it| it.is("transaction"));
         match tokens.next() {
-            Some(end) => end.is(";").then(|| end.end()),
-            None => Some(sql.len()),
+            Some(end) => end.is(";").then(|| (begin, end.end())),
+            None => Some((begin, sql.len())),
         }
     }
 }

@@ -418,6 +418,7 @@ impl ClientSession {
             self.record_success(&mut cached.statement, before.1);
         }
         let begins = matches!(result, Ok(Ok(_))) && cached.statement.begins_concurrent();
+        let begins = begins.then(|| Arc::clone(&cached.sql));
         let sheds = next_slice.is_none() && self.should_shed(&cached, result.as_ref().err());
         match sheds {
             true => self.shed(text, cached),
@@ -436,7 +437,7 @@ impl ClientSession {
             }
             Err(blocked) => Err(blocked),
         };
-        self.note_concurrent(begins);
+        self.note_concurrent(begins.as_deref());
         if sheds {
             self.sql.release_cache();
         }

@@ -260,7 +260,7 @@ mod tests {
         }
     }
 
-    /// The last image of each page is found only under its own position. Memory is bounded, and the oldest image is
+    /// An image is found only under its own position. Memory is bounded, and the oldest image is
     /// evicted first.
     #[test]
     fn the_last_images() {
@@ -271,7 +271,8 @@ mod tests {
         assert_eq!(images.last("a", 7).unwrap().place, first.place);
         assert!(images.last("a", 8).is_none() && images.last("c", 7).is_none());
         images.put("a", 7, second.clone());
-        assert!(images.at("a", 7, first.place).is_none());
+        assert_eq!(images.at("a", 7, first.place), Some(first.image));
+        assert!(images.at("a", 7, logged(3, 3).place).is_none());
         assert_eq!(images.at("a", 7, second.place), Some(second.image));
 
         let fit = u32::try_from(MIN_BYTES / PAGE).unwrap();

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ferrolite_memory::{Account, Purpose};
-use ferrolite_sql_text::transaction::{BEGIN_CONCURRENT, Concurrency};
+use ferrolite_sql_text::transaction::Concurrency;
 use ferrolite_sql_text::{Parameters, statements};
 use ferrolite_wire::ErrorCode;
 use hyper::StatusCode;
@@ -165,8 +165,10 @@ impl<S: Session> Stream<S> {
         rows: &mut impl Rows,
     ) -> Result<ExecSummary, RequestError> {
         let mut sql = self.sql(&stmt.text)?;
-        if self.concurrency.converts(&sql).is_some() && statements(&sql).count() == 1 {
-            sql = BEGIN_CONCURRENT.into();
+        if let Some((begin, _)) = self.concurrency.converts(&sql)
+            && statements(&sql).count() == 1
+        {
+            sql = begin.into();
         }
         let arguments = &stmt.arguments;
         if !arguments.positional.is_empty() && !arguments.named.is_empty() {

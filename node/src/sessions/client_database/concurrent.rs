@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ferrolite_sql::Error;
-use ferrolite_sql_text::transaction::{BEGIN_CONCURRENT, Control};
+use ferrolite_sql_text::transaction::Control;
 
 use super::ClientDatabase;
 use crate::sessions::failure::Failure;
@@ -14,13 +14,13 @@ impl ClientDatabase {
     /// Replaces a BEGIN that the client's setting converts. A script that also commits holds the lock for no round trip, and stays as it is.
     pub(super) fn convert_begin(&self, text: &mut Text) -> Option<Original> {
         let sql = self.sql_of(text);
-        let len = self.concurrency.converts(sql)?;
+        let (begin, len) = self.concurrency.converts(sql)?;
         let commits = |sql| matches!(Control::of(sql), Some((Control::Commit, _)));
         if ferrolite_sql_text::statements(sql.get(len..)?).any(commits) {
             return None;
         }
         *text = Text::Sql {
-            sql: BEGIN_CONCURRENT.into(),
+            sql: begin.into(),
             at: 0,
         };
         Some(Original { len, parameters: 0 })

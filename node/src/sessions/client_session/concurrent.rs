@@ -5,6 +5,7 @@
 use std::sync::{Arc, LazyLock};
 
 use ferrolite_sql::Error;
+use ferrolite_sql_text::transaction::BEGIN_CONCURRENT_OR_DEFERRED;
 use ferrolite_wire::Value;
 
 use super::{Blocked, ClientSession, ExecutionMode, Grants};
@@ -46,6 +47,8 @@ struct Open {
     is_current: bool,
     /// The next statement takes the write lock.
     must_lock: bool,
+    /// It needs no lock to become an ordinary transaction before it has run anything.
+    may_defer: bool,
 }
 
 impl Concurrency {
@@ -60,10 +63,11 @@ impl Concurrency {
 }
 
 impl ClientSession {
-    /// Follows a statement that has ended. `begins` is whether it is a BEGIN CONCURRENT that has succeeded.
-    pub(super) fn note_concurrent(&mut self, begins: bool) {
-        if begins && !self.refuses_writes && self.attached.is_none() {
-            let must_lock = self.concurrency.conflicts >= MAX_CONFLICTS
+    /// Follows a statement that has ended. `begin` is its text, if it is a BEGIN CONCURRENT that has succeeded.
+    pub(super) fn note_concurrent(&mut self, begin: Option<&str>) {
+        if begin.is_some() && !self.refuses_writes && self.attached.is_none() {
+            let has_starved = self.concurrency.conflicts >= MAX_CONFLICTS;
+            let must_lock = has_starved
                 || self.sql.has_other_schemas()
                 || self.thresholds.disabled_routes.has(Route::Concurrent);
             self.concurrency.open = Some(Box::new(Open {
@@ -71,6 +75,7 @@ impl ClientSession {
                 engine: None,
                 is_current: false,
                 must_lock,
+                may_defer: !has_starved && begin == Some(BEGIN_CONCURRENT_OR_DEFERRED),
             }));
         } else if (self.concurrency.is_open() || self.concurrency.turn.is_some())
             && (!self.sql.in_transaction() || self.sql.is_aborted())
@@ -84,7 +89,7 @@ impl ClientSession {
     pub(in crate::sessions) fn abandon_concurrent(&mut self) {
         if self.concurrency.is_open() {
             self.sql.roll_back();
-            self.note_concurrent(false);
+            self.note_concurrent(None);
             self.concurrency.has_failed_commit = true;
         }
     }
@@ -345,6 +350,10 @@ impl ClientSession {
     /// Takes the write lock, and replays the transcript in the client's session. That then has an ordinary transaction, or a failed one.
     fn replay(&mut self, grants: &mut Grants, mode: ExecutionMode) -> Result<(), Blocked> {
         self.release_engine();
+        let defers = |it: &mut Box<Open>| it.may_defer && it.transcript.entries().is_empty();
+        if self.concurrency.open.take_if(defers).is_some() {
+            return Ok(());
+        }
         if mode == ExecutionMode::Inline && self.has_large_transaction() {
             return Err(Blocked::ExceedsInlineBudget);
         }

@@ -379,6 +379,19 @@ async fn the_setting_converts_some_forms_of_begin() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_converted_begin_falls_back_to_its_own_mode() {
+    let script = "
+        a: PRAGMA ferrolite_concurrent = immediate; CREATE TEMP TABLE own(a)
+        a: BEGIN; SELECT n FROM t => 10 20
+        x: UPDATE t SET n = 0
+        a: SELECT n FROM t => 10 20
+        a: COMMIT; BEGIN IMMEDIATE; SELECT n FROM t => 0 0
+        x: UPDATE t SET n = 1 => !database is locked
+        a: COMMIT";
+    play(TABLE, script).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_outlives_the_release_of_its_snapshot() {
     let mut clients = Clients::start(TABLE).await;
     let script = "

@@ -138,6 +138,7 @@ async fn transactions_of_a_client() {
             commit_transfer(db.transaction_with(TransactionMode::Deferred).await?).await?;
             db.transaction().await?.rollback().await?;
             db.transact(async |tx| transfer(tx).await).await?;
+            db.transact_concurrent(async |tx| transfer(tx).await).await?;
             db.transact(async |tx| tx.execute(DEBIT, ()).await.and(Err::<(), _>(Error::NoRow))).await.unwrap_err();
         };
         cancel_on_clients(fixture, cases).await;

@@ -49,7 +49,10 @@ impl Tests {
             .filter_map(|file| Some(file.split_once("/src/")?.0))
             // The crates of the SQL layer are tested together.
             .map(|home| {
-                if home.starts_with("sql/") {
+                if mutant.name.starts_with("replay-") {
+                    // Only a node replays transactions.
+                    "node"
+                } else if home.starts_with("sql/") {
                     "sql"
                 } else {
                     home

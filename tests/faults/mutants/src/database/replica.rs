@@ -162,7 +162,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "the newest image of a page is given for an older one",
         edits: &[expression(
             "node/src/storage/page_image_cache.rs",
-            "kept.logged.place == place",
+            "it.place == place",
             "true",
         )],
     },
