@@ -1,11 +1,13 @@
 """Stock SQLite replays the committed history of concurrent and ordinary transactions, and must give the same answers."""
 
 import contextlib
+import itertools
 import random
 import sqlite3
 import threading
 
-from support import until
+import pytest
+from support import program, run, until
 
 import ferrolite
 
@@ -99,3 +101,24 @@ def test_stock_sqlite_replays_the_history(cluster):
                 assert answer(stock, named, parameters) == expected, (name, sql, parameters)
             stock.execute("COMMIT")
         assert [stock.execute(f"SELECT * FROM {it}").fetchall() for it in TABLES] == stored
+
+
+def test_the_feed_and_the_backup_see_ordinary_transactions(tmp_path):
+    with ferrolite.Node(tmp_path / "node", backup=tmp_path / "backup") as node, contextlib.ExitStack() as stack:
+        dbs = [stack.enter_context(contextlib.closing(node.connect("app", isolation_level=None))) for _ in range(3)]
+        dbs[0].execute("CREATE TABLE t(id INTEGER PRIMARY KEY, a)")
+        feed = dbs[0].changes()
+        for number, db in enumerate(dbs):
+            db.execute("BEGIN CONCURRENT")
+            db.executemany("INSERT INTO t(a) VALUES (?)", [(number,), (number,)])
+        dbs[2].execute("SELECT count(*) FROM t")
+        dbs[1].execute("COMMIT")
+        with pytest.raises(ferrolite.OperationalError):
+            dbs[2].execute("COMMIT")
+        dbs[0].execute("COMMIT")
+        rows = dbs[0].execute("SELECT * FROM t ORDER BY a DESC, id").fetchall()
+        assert [a for _, a in rows] == [1, 1, 0, 0]
+        assert [(it.rowid, it.after["a"]) for it in itertools.islice(feed, 4)] == rows
+    run(program("restore", tmp_path / "backup", "--database", "app", tmp_path / "restored.db"))
+    with contextlib.closing(sqlite3.connect(tmp_path / "restored.db")) as restored:
+        assert restored.execute("SELECT * FROM t ORDER BY a DESC, id").fetchall() == rows
