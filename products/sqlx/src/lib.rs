@@ -21,17 +21,18 @@ pub use self::{decode::Decode, types::Type};
 /// The driver's types under the names that SQLite's driver has.
 pub mod sqlite {
     pub use sqlx_ferrolite_driver::{
-        Ferrolite as Sqlite, FerroliteArguments as SqliteArguments,
-        FerroliteArgumentsBuffer as SqliteArgumentsBuffer, FerroliteColumn as SqliteColumn,
-        FerroliteConnectOptions as SqliteConnectOptions, FerroliteConnection as SqliteConnection,
-        FerroliteError as SqliteError, FerroliteExecutor as SqliteExecutor,
-        FerrolitePool as SqlitePool, FerrolitePoolOptions as SqlitePoolOptions,
-        FerroliteQueryResult as SqliteQueryResult, FerroliteRow as SqliteRow,
-        FerroliteStatement as SqliteStatement, FerroliteTransaction as SqliteTransaction,
+        ArgumentValue as SqliteArgumentValue, AutoVacuum as SqliteAutoVacuum, Ferrolite as Sqlite,
+        FerroliteArguments as SqliteArguments, FerroliteArgumentsBuffer as SqliteArgumentsBuffer,
+        FerroliteColumn as SqliteColumn, FerroliteConnectOptions as SqliteConnectOptions,
+        FerroliteConnection as SqliteConnection, FerroliteError as SqliteError,
+        FerroliteExecutor as SqliteExecutor, FerrolitePool as SqlitePool,
+        FerrolitePoolOptions as SqlitePoolOptions, FerroliteQueryResult as SqliteQueryResult,
+        FerroliteRow as SqliteRow, FerroliteStatement as SqliteStatement,
+        FerroliteTransaction as SqliteTransaction,
         FerroliteTransactionManager as SqliteTransactionManager,
         FerroliteTypeInfo as SqliteTypeInfo, FerroliteValue as SqliteValue,
         FerroliteValueRef as SqliteValueRef, JournalMode as SqliteJournalMode,
-        Synchronous as SqliteSynchronous,
+        LockingMode as SqliteLockingMode, Synchronous as SqliteSynchronous,
     };
 }
 

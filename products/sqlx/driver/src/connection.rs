@@ -14,6 +14,7 @@ use sqlx_core::transaction::Transaction;
 use sqlx_core::{Error, Result};
 
 use crate::error::convert;
+use crate::options::Throwaway;
 use crate::script::Script;
 use crate::transaction::Levels;
 use crate::{Ferrolite, FerroliteConnectOptions};
@@ -30,6 +31,8 @@ pub struct FerroliteConnection {
     scripts: HashMap<SqlStr, Arc<Script>>,
     max_scripts: usize,
     last_response: Instant,
+    /// After `driver`, so that the connection is closed before its database is deleted.
+    pub(crate) throwaway: Option<Arc<Throwaway>>,
 }
 
 impl FerroliteConnection {
@@ -41,6 +44,7 @@ impl FerroliteConnection {
             scripts: HashMap::new(),
             max_scripts,
             last_response: Instant::now(),
+            throwaway: None,
         }
     }
 

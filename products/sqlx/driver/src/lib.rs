@@ -31,11 +31,13 @@ use sqlx_core::database::{Database, HasStatementCache};
 use sqlx_core::executor::Executor;
 
 pub use self::any::DRIVER;
-pub use self::arguments::{FerroliteArguments, FerroliteArgumentsBuffer};
+pub use self::arguments::{ArgumentValue, FerroliteArguments, FerroliteArgumentsBuffer};
 pub use self::connection::FerroliteConnection;
 pub use self::error::{ErrorExt, FerroliteError};
 pub use self::execution::FerroliteQueryResult;
-pub use self::options::{FerroliteConnectOptions, JournalMode, Synchronous};
+pub use self::options::{
+    AutoVacuum, FerroliteConnectOptions, JournalMode, LockingMode, Synchronous,
+};
 pub use self::row::{FerroliteColumn, FerroliteRow};
 pub use self::statement::FerroliteStatement;
 pub use self::transact::transact_concurrent;

@@ -1,17 +1,14 @@
-//! `#[sqlx::test]`: each test gets a database of its own in the cluster of `DATABASE_URL`.
+//! `#[sqlx::test]`: each test gets a database of its own in the cluster of `DATABASE_URL` or `FERROLITE_SERVERS`.
 
 use sqlx_core::testing::{FixtureSnapshot, TestArgs, TestContext, TestSupport};
 use sqlx_core::{Error, Result};
 
 use crate::error::convert;
+use crate::options::{self, PREFIX};
 use crate::{Ferrolite, FerroliteConnectOptions, FerroliteConnection, FerrolitePoolOptions};
 
-/// How the names of [`TestSupport::db_name`] begin.
-const PREFIX: &str = "_sqlx_test_";
-
 fn cluster() -> Result<FerroliteConnectOptions> {
-    let unset = |_| Error::Configuration("#[sqlx::test] needs a cluster; set DATABASE_URL".into());
-    dotenvy::var("DATABASE_URL").map_err(unset)?.parse()
+    options::cluster().map_err(Error::Configuration)
 }
 
 impl TestSupport for Ferrolite {

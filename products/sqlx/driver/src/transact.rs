@@ -24,7 +24,11 @@ pub async fn transact_concurrent<T>(
     for _ in 0..CONCURRENT_ATTEMPTS {
         let mut transaction = match pool.begin_with(BEGIN_CONCURRENT).await {
             // The leader is of an earlier release.
-            Err(error) if cause(&error).and_then(|it| it.server_code()) == Some(ErrorCode::AUTH) => break,
+            Err(error)
+                if cause(&error).and_then(|it| it.server_code()) == Some(ErrorCode::AUTH) =>
+            {
+                break;
+            }
             begun => begun?,
         };
         let result = match body.clone()(&mut transaction).await {

@@ -11,6 +11,7 @@ use sqlx_core::type_info::TypeInfo;
 #[non_exhaustive]
 pub enum FerroliteTypeInfo {
     /// NULL, or an unknown type.
+    #[serde(alias = "Numeric")]
     Null,
     /// A 64-bit integer.
     Integer,

@@ -1,5 +1,7 @@
 //! The procedural macros of `sqlx-ferrolite`. sqlx's own know only its built-in drivers.
 
+mod sqlite_data;
+
 use proc_macro::TokenStream;
 use quote::quote;
 use sqlx_ferrolite_driver::Ferrolite;
@@ -11,7 +13,11 @@ use syn::{Data, DeriveInput, Ident, parse_macro_input};
 #[proc_macro]
 pub fn expand_query(input: TokenStream) -> TokenStream {
     let input = parse_macro_input!(input as QueryMacroInput);
-    let expanded = expand_input(input, &[QueryDriver::new::<Ferrolite>()]);
+    let drivers = [
+        QueryDriver::new::<Ferrolite>(),
+        QueryDriver::new::<sqlite_data::SqliteData>(),
+    ];
+    let expanded = expand_input(input, &drivers);
     let report = |error: sqlx_macros_core::Error| match error.downcast::<syn::Error>() {
         Ok(located) => located.to_compile_error(),
         Err(other) => syn::Error::new(proc_macro2::Span::call_site(), other).to_compile_error(),

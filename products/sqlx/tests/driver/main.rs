@@ -11,6 +11,7 @@ mod cancellation;
 mod concurrent;
 mod failover;
 mod migrations;
+mod options;
 mod queries;
 
 use ferrolite_harness::{Cluster, Node, Program};

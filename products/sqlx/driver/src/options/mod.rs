@@ -1,9 +1,13 @@
 //! The settings of a connection.
 
+mod sqlite;
+mod throwaway;
 mod url;
 
 use std::borrow::Cow;
 use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_client::{Builder, Client};
@@ -13,6 +17,8 @@ use sqlx_core::executor::Executor;
 use sqlx_core::sql_str::AssertSqlSafe;
 use sqlx_core::{Error, Result, Url};
 
+pub use self::sqlite::{AutoVacuum, JournalMode, LockingMode, Synchronous};
+pub(crate) use self::throwaway::{PREFIX, Throwaway, cluster};
 use crate::FerroliteConnection;
 use crate::error::convert;
 
@@ -25,6 +31,8 @@ const DEFAULT_CACHE_CAPACITY: usize = 100;
 pub struct FerroliteConnectOptions {
     source: Source,
     database: String,
+    throwaway: Option<Arc<Throwaway>>,
+    filename: PathBuf,
     pragmas: Vec<(Cow<'static, str>, Cow<'static, str>)>,
     is_read_only: bool,
     cache_capacity: usize,
@@ -35,30 +43,8 @@ pub struct FerroliteConnectOptions {
 enum Source {
     Servers(Vec<String>, Box<Builder>),
     Client(Client),
-}
-
-/// SQLite's journal modes. Ferrolite always uses its replicated log.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum JournalMode {
-    Delete,
-    Truncate,
-    Persist,
-    Memory,
-    #[default]
-    Wal,
-    Off,
-}
-
-/// SQLite's levels of durability. Ferrolite always waits for a quorum's disks.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum Synchronous {
-    Off,
-    Normal,
-    #[default]
-    Full,
-    Extra,
+    /// Why the options name no database.
+    Invalid(String),
 }
 
 impl FerroliteConnectOptions {
@@ -71,6 +57,8 @@ impl FerroliteConnectOptions {
         Self {
             source,
             database,
+            throwaway: None,
+            filename: PathBuf::new(),
             pragmas: Vec::new(),
             is_read_only: false,
             cache_capacity: DEFAULT_CACHE_CAPACITY,
@@ -81,7 +69,7 @@ impl FerroliteConnectOptions {
     /// Selects another database of the same cluster.
     #[must_use]
     pub fn database(mut self, name: impl Into<String>) -> Self {
-        self.database = name.into();
+        (self.database, self.throwaway) = (name.into(), None);
         self
     }
 
@@ -132,30 +120,6 @@ impl FerroliteConnectOptions {
         self
     }
 
-    /// Has no effect: a database is created when it is first opened.
-    #[must_use]
-    pub fn create_if_missing(self, _creates: bool) -> Self {
-        self
-    }
-
-    /// Has no effect; see [`JournalMode`].
-    #[must_use]
-    pub fn journal_mode(self, _mode: JournalMode) -> Self {
-        self
-    }
-
-    /// Has no effect; see [`Synchronous`].
-    #[must_use]
-    pub fn synchronous(self, _level: Synchronous) -> Self {
-        self
-    }
-
-    /// Has no effect: REGEXP is built in.
-    #[must_use]
-    pub fn with_regexp(self) -> Self {
-        self
-    }
-
     /// Returns a client without opening its database.
     pub(crate) async fn client(&self) -> Result<Client> {
         match &self.source {
@@ -164,6 +128,7 @@ impl FerroliteConnectOptions {
                 let builder = builder.clone().database(&self.database);
                 builder.connect().await.map_err(convert)
             }
+            Source::Invalid(reason) => Err(Error::Configuration(reason.as_str().into())),
         }
     }
 }
@@ -179,6 +144,7 @@ impl ConnectOptions for FerroliteConnectOptions {
         match &self.source {
             Source::Servers(servers, _) => url::format(servers, &self.database),
             Source::Client(client) => url::format(&client.servers(), &self.database),
+            Source::Invalid(_) => url::format(&[], &self.database),
         }
     }
 
@@ -192,6 +158,7 @@ impl ConnectOptions for FerroliteConnectOptions {
         let driver = Box::pin(client.driver()).await.map_err(convert)?;
         let log_settings = self.log_settings.clone();
         let mut connection = FerroliteConnection::new(driver, log_settings, self.cache_capacity);
+        connection.throwaway = self.throwaway.clone().inspect(|it| it.note_use());
         for (name, value) in &self.pragmas {
             let pragma = AssertSqlSafe(format!("PRAGMA {name} = {value}"));
             connection.execute(pragma).await?;

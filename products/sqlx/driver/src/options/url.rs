@@ -9,18 +9,34 @@ use sqlx_core::Url;
 use sqlx_core::error::BoxDynError;
 use sqlx_core::percent_encoding::percent_decode_str;
 
-use super::{FerroliteConnectOptions, Source};
+use super::{FerroliteConnectOptions, Source, cluster};
 
 const SCHEME: &str = "ferrolite://";
 const DEFAULT_PORT: u16 = 9001;
 const FORM: &str = "expected ferrolite://HOST:PORT/DATABASE, with any special characters percent-encoded. For a local \
                     database, embed a node and use from_client";
-const OPTIONS: &str =
-    "server, user, password, token, tls_ca, tls_cert, tls_key, failover_timeout, mode and concurrent";
+const OPTIONS: &str = "server, user, password, token, tls_ca, tls_cert, tls_key, failover_timeout, mode and concurrent";
 
 type Options = BTreeMap<String, String>;
 
+/// A program may put SQLite's scheme before its setting.
+fn without_sqlite(text: &str) -> &str {
+    let rest = text.strip_prefix("sqlite:");
+    rest.map_or(text, |it| it.strip_prefix("//").unwrap_or(it))
+}
+
+pub(super) fn is_of_cluster(text: &str) -> bool {
+    let scheme = without_sqlite(text).get(..SCHEME.len());
+    scheme.is_some_and(|it| it.eq_ignore_ascii_case(SCHEME))
+}
+
 pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> {
+    let text = without_sqlite(text);
+    let (name, query) = text.split_once('?').unwrap_or((text, ""));
+    let is_in_memory = name.ends_with(":memory:") || query.split('&').any(|it| it == "mode=memory");
+    if is_in_memory && !is_of_cluster(text) {
+        return Ok(cluster()?.thrown_away());
+    }
     let (scheme, rest) = text.split_at_checked(SCHEME.len()).ok_or(FORM)?;
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
@@ -45,14 +61,19 @@ pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> 
         }
     }
     let is_read_only = match options.remove("mode").as_deref() {
-        None | Some("rw" | "rwc") => false,
+        None | Some("rw" | "rwc" | "memory") => false,
         Some("ro") => true,
-        Some(_) => return Err("mode must be ro, rw or rwc".into()),
+        Some(_) => return Err("mode must be ro, rw, rwc or memory".into()),
     };
-    let concurrency = options.remove("concurrent").map(|value| match value.as_str() {
-        "" => Ok(Concurrency::Immediate),
-        value => Concurrency::parse(value).ok_or("concurrent must be off, deferred or immediate"),
-    });
+    options.remove("cache");
+    let concurrency = options
+        .remove("concurrent")
+        .map(|value| match value.as_str() {
+            "" => Ok(Concurrency::Immediate),
+            value => {
+                Concurrency::parse(value).ok_or("concurrent must be off, deferred or immediate")
+            }
+        });
     let database = match path.trim_end_matches('/') {
         "" => DEFAULT_DATABASE.to_owned(),
         name => decoded(name)?,
@@ -64,10 +85,9 @@ pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> 
     if let Some(concurrency) = concurrency {
         parsed = parsed.pragma("ferrolite_concurrent", concurrency?.name());
     }
-    Ok(match is_read_only {
-        true => parsed.read_only(true),
-        false => parsed,
-    })
+    let is_in_memory =
+        is_in_memory && (parsed.database == ":memory:" || !name.ends_with(":memory:"));
+    Ok(parsed.read_only(is_read_only).in_memory(is_in_memory))
 }
 
 fn builder(mut options: Options) -> Result<Builder, BoxDynError> {

@@ -1,7 +1,5 @@
 //! Stands in for `sqlx-test`, which sqlx's tests use but which is not published.
 
-use std::sync::atomic::{AtomicU32, Ordering};
-
 use sqlx::{Connection, Database, Pool};
 
 fn url() -> String {
@@ -16,12 +14,6 @@ pub async fn new<D: Database>() -> sqlx::Result<D::Connection> {
 
 pub async fn pool<D: Database>() -> sqlx::Result<Pool<D>> {
     Pool::connect(&url()).await
-}
-
-/// The URL of an empty database, in the place of `:memory:`.
-pub fn scratch() -> &'static str {
-    static COUNT: AtomicU32 = AtomicU32::new(0);
-    format!("{}-{}", url(), COUNT.fetch_add(1, Ordering::Relaxed)).leak()
 }
 
 /// Each SQL expression must decode to its value, and equal that value when it is bound.
