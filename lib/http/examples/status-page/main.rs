@@ -89,7 +89,7 @@ fn leader_for(cluster: &Cluster, id: u64) -> Leader {
     }
 }
 
-/// Scripts the queries that the page sends when a database is opened, and a few others.
+/// Scripts the query that the page sends when a database is opened.
 fn answer_queries(node: &Mock) {
     let text = |text: &str| Value::Text(text.into());
     let table = |name: &str| {
@@ -107,39 +107,5 @@ fn answer_queries(node: &Mock) {
             &["name", "type", "sql"],
             vec![table("orders"), table(NAMES[0]), table(NAMES[1])],
         ),
-    );
-    let row = |id: i64| {
-        let long = "a long note, which says again and again what it has said ".repeat(5);
-        let note = match id % 4 {
-            0 => text(NAMES[0]),
-            1 => Value::Null,
-            2 => text(&long),
-            _ => Value::Blob(vec![0xfe; 90].into()),
-        };
-        vec![Value::Integer(i64::MAX - id), note, Value::Float(0.5)]
-    };
-    let columns = ["id", "<b>note</b>", "price"];
-    node.on(
-        "SELECT * FROM \"orders\" LIMIT 100",
-        outcome(&columns, (0..20).map(row).collect()),
-    );
-    node.on(
-        "SELECT * FROM large",
-        outcome(&columns, (0..100_000).map(row).collect()),
-    );
-    node.on(
-        "SELECT endless",
-        Outcome {
-            endless: true,
-            ..Outcome::default()
-        },
-    );
-    node.on(
-        "DELETE FROM orders",
-        Outcome {
-            writes: true,
-            changes: 20,
-            ..Outcome::default()
-        },
     );
 }

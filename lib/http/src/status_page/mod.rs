@@ -47,13 +47,21 @@ use crate::service::{Call, Service};
 
 /// The page template. `NONCE` is replaced with a random value in each response, and `PAGE_ROUTE` with its route.
 const PAGE: &str = concat!(
-    include_str!("head.html"),
+    include_str!("page/head.html"),
     "<style nonce=\"NONCE\">\n",
-    include_str!("style.css"),
+    include_str!("page/style.css"),
     "</style>\n",
-    include_str!("body.html"),
+    include_str!("page/body.html"),
     "<script nonce=\"NONCE\">\n",
-    include_str!("script.js"),
+    include_str!("page/elements.js"),
+    include_str!("page/cluster.js"),
+    include_str!("page/values.js"),
+    include_str!("page/requests.js"),
+    include_str!("page/databases.js"),
+    include_str!("page/table.js"),
+    include_str!("page/row.js"),
+    include_str!("page/query.js"),
+    include_str!("page/main.js"),
     "</script>\n",
 );
 
