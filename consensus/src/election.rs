@@ -109,7 +109,14 @@ impl Raft {
         self.votes.clear();
         self.reset_election_timer();
         self.announce();
+        self.note_transfer(self.hard.term, transfer);
         self.request_votes(self.hard.term, false, transfer);
+    }
+
+    fn note_transfer(&mut self, term: Term, transfer: bool) {
+        if transfer {
+            self.metrics.transfer_term = term;
+        }
     }
 
     fn request_votes(&mut self, term: Term, pre: bool, transfer: bool) {
@@ -188,6 +195,7 @@ impl Raft {
             );
             return;
         }
+        self.note_transfer(term, transfer);
         if term > self.hard.term {
             if leader_is_active {
                 return;

@@ -27,6 +27,8 @@ pub struct Metrics {
     pub transfers_done: u64,
     /// Leadership transfers that failed.
     pub transfers_failed: u64,
+    /// The last term that a leadership transfer has begun, as far as this voter knows. A gauge.
+    pub transfer_term: Term,
 
     // Messages.
     /// Messages emitted for sending.

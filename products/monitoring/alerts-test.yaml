@@ -12,7 +12,8 @@ tests:
       - {series: 'up{job="ferrolite", instance="b"}', values: '1x1500'}
       - {series: 'ferrolite_has_leader{job="ferrolite", instance="a"}', values: '1x30 0 1x1469'}
       - {series: 'ferrolite_has_leader{job="ferrolite", instance="b"}', values: '1x30 0 1x1469'}
-      - {series: 'ferrolite_leader_changes_total{job="ferrolite", instance="a"}', values: '1x30 2x1470'}
+      - {series: 'ferrolite_leader_changes_total{job="ferrolite", instance="a"}', values: '0+1x1500'}
+      - {series: 'ferrolite_failovers_total{job="ferrolite", instance="a"}', values: '1x30 2x1470'}
       - {series: 'ferrolite_proposals_committed{job="ferrolite", instance="b"}', values: '1000+60000x1500'}
       - {series: 'ferrolite_proposals_applied{job="ferrolite", instance="b"}', values: '990+60000x1500'}
       - {series: 'ferrolite_replica_lag_entries{job="ferrolite", instance="a", node="2"}', values: '40x1500'}
@@ -138,7 +139,7 @@ tests:
     input_series:
       - {series: 'ferrolite_has_leader{job="ferrolite", instance="a"}', values: '1x1500'}
       - {series: 'ferrolite_has_leader{job="ferrolite", instance="b"}', values: '0x1500'}
-      - {series: 'ferrolite_leader_changes_total{job="ferrolite", instance="a"}', values: '0+1x1500'}
+      - {series: 'ferrolite_failovers_total{job="ferrolite", instance="a"}', values: '0+1x1500'}
       - {series: 'ferrolite_proposals_committed{job="ferrolite", instance="b"}', values: '50000x1500'}
       - {series: 'ferrolite_proposals_applied{job="ferrolite", instance="b"}', values: '10000x1500'}
       - {series: 'ferrolite_replica_lag_entries{job="ferrolite", instance="a", node="2"}', values: '200000x1500'}

@@ -49,7 +49,7 @@ groups:
           description: "Check the network between this node and the leader in both directions, and check the node's log for rejected messages."
 
       - alert: FerroliteLeaderChanges
-        expr: max by (job, cluster) (increase(ferrolite_leader_changes_total[15m])) > 4
+        expr: max by (job, cluster) (increase(ferrolite_failovers_total[15m])) > 4
         labels: {severity: warning}
         annotations:
           summary: "The leader changed {{ $value | printf \"%.0f\" }} times in 15 minutes"

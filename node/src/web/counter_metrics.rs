@@ -95,6 +95,12 @@ pub(super) fn families(handle: &Handle, history: &History) -> Vec<Family> {
             float(history.leader_changes()),
         ),
         Family::single(
+            "ferrolite_failovers_total",
+            "Leader changes seen by this voter that were no planned transfers.",
+            Kind::Counter,
+            float(history.failovers()),
+        ),
+        Family::single(
             "ferrolite_damaged_pages_total",
             "Corrupt pages detected on disk.",
             Kind::Counter,

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
-use ferrolite_consensus::NodeId;
+use ferrolite_consensus::{NodeId, Role};
 use ferrolite_http::{
     AttachedActivity, Database, Disk, Load, Report, RoundTrip, Status, Times, Transaction, Warning,
 };
@@ -39,9 +39,10 @@ struct State {
     /// The sync latency histogram at the end of each recent span.
     syncs: VecDeque<HistogramSnapshot>,
     leader: Option<(NodeId, Instant)>,
-    /// The times of leader changes.
+    /// The times of leader changes that were no planned transfers.
     changes: VecDeque<Instant>,
     changes_ever: u64,
+    failovers_ever: u64,
 }
 
 #[derive(Debug, Default)]
@@ -91,8 +92,12 @@ impl History {
                     if changed.is_err() {
                         return;
                     }
-                    let leader = status.borrow_and_update().leader.as_ref().map(|(id, _)| *id);
-                    self.0.lock().note_leader(leader, Instant::now());
+                    let status = status.borrow_and_update();
+                    let leader = status.leader.as_ref().map(|(id, _)| *id);
+                    // Only voters learn why an election has begun.
+                    let mut own = status.configuration.iter().filter_map(|it| it.member(handle.node.id));
+                    let is_failover = status.metrics.transfer_term != status.term && own.any(|it| it.role == Role::Voter);
+                    self.0.lock().note_leader(leader, is_failover, Instant::now());
                 }
                 _ = spans.tick() => {
                     let committed = {
@@ -108,6 +113,11 @@ impl History {
     /// The total number of leader changes.
     pub(super) fn leader_changes(&self) -> u64 {
         self.0.lock().changes_ever
+    }
+
+    /// Those of them that were no planned transfers.
+    pub(super) fn failovers(&self) -> u64 {
+        self.0.lock().failovers_ever
     }
 
     /// Builds the node's report on top of its `status`.
@@ -164,7 +174,7 @@ impl History {
 }
 
 impl State {
-    fn note_leader(&mut self, leader: Option<NodeId>, now: Instant) {
+    fn note_leader(&mut self, leader: Option<NodeId>, is_failover: bool, now: Instant) {
         // The re-election of the same node is not a leader change.
         let Some(leader) = leader else { return };
         if self.leader.is_some_and(|(known, _)| known == leader) {
@@ -172,7 +182,8 @@ impl State {
         }
         if self.leader.replace((leader, now)).is_some() {
             self.changes_ever += 1;
-            self.changes.push_back(now);
+            self.failovers_ever += u64::from(is_failover);
+            self.changes.extend(is_failover.then_some(now));
         }
         while self.changes.len() > 1000 {
             self.changes.pop_front();
@@ -391,12 +402,15 @@ mod tests {
             (Some(2), 10),
             (Some(1), 90),
         ] {
-            state.note_leader(leader, at(minutes));
+            state.note_leader(leader, true, at(minutes));
         }
         assert_eq!(
             (state.changes_ever, state.leadership(at(100))),
             (2, (600, 1))
         );
+        state.note_leader(Some(3), false, at(100));
+        assert_eq!((state.changes_ever, state.failovers_ever), (3, 2));
+        assert_eq!(state.leadership(at(100)), (0, 1));
     }
 
     /// Each span contains only its own counts.
