@@ -17,6 +17,7 @@
 //! The [`lexer`] underneath recognizes quotes, comments, words and parameters.
 
 pub mod classify;
+pub mod collations;
 pub mod dump;
 pub mod lexer;
 pub mod literal;

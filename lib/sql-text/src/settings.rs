@@ -41,6 +41,8 @@ pub const SETTINGS: &[Setting] = &[
     setting("writable_schema", Some(false), Affects::Writes),
     setting("busy_timeout", None, Affects::Statements),
     setting("case_sensitive_like", Some(false), Affects::Statements),
+    setting("ferrolite_concurrent", None, Affects::Writes),
+    setting("ferrolite_functions", None, Affects::Statements),
     setting("ferrolite_staleness", None, Affects::Statements),
     setting("full_column_names", Some(false), Affects::Statements),
     setting("max_page_count", None, Affects::Statements),

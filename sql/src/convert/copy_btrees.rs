@@ -116,7 +116,7 @@ impl<'a> TreeCopier<'a> {
     ) -> Result<(), Stop> {
         let order = self.plan.order(object).cloned().unwrap_or_default();
         // The engine cannot rebuild the index of a constraint.
-        if self.texts.change() && order.is_computed && object.sql.is_some() {
+        if self.changes_comparisons() && order.is_computed && object.sql.is_some() {
             self.to_rebuild.push(object.name.clone());
             return Ok(());
         }
@@ -135,7 +135,11 @@ impl<'a> TreeCopier<'a> {
 
     /// Returns whether an index of the old file may be in a different order than the engine expects.
     fn is_reordered(&self, order: &Order) -> bool {
-        self.texts.change() || self.is_old && order.columns.iter().any(|column| column.descending)
+        self.changes_comparisons() || self.is_old && order.columns.iter().any(|it| it.descending)
+    }
+
+    fn changes_comparisons(&self) -> bool {
+        self.texts.change() || self.plan.changes_collations
     }
 
     /// Copies records unchanged.
@@ -293,8 +297,8 @@ impl<'a> TreeCopier<'a> {
         let mut last: Option<Vec<u8>> = None;
         let mut has_duplicate = false;
         sorter.finish(|record| {
-            // A lossy conversion may have made distinct values equal.
-            if order.is_unique && self.texts.lossy {
+            // A lossy conversion or another collation may have made distinct values equal.
+            if order.is_unique && (self.texts.lossy || self.plan.changes_collations) {
                 let is_same = |last: &Vec<u8>| compare_keys(&order.columns, last, record);
                 has_duplicate |= last.as_ref().and_then(is_same) == Some(Ordering::Equal);
                 last = Some(record.to_vec());
@@ -306,9 +310,13 @@ impl<'a> TreeCopier<'a> {
         }
         Err(Stop::Unsupported(Unsupported {
             object: format!("table {}", object.table),
-            reason:
-                "TEXT values that must be unique become equal when their invalid bytes are replaced"
-                    .to_owned(),
+            reason: format!(
+                "TEXT values that must be unique become equal when their {} replaced",
+                match self.plan.changes_collations {
+                    true => "collation is",
+                    false => "invalid bytes are",
+                }
+            ),
             remedy: dump_remedy("these values"),
         }))
     }

@@ -11,9 +11,10 @@ use ferrolite_sql_dialect::ddl;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::create_table_text;
 use ferrolite_sql_syntax::parser::{bracket_identifiers, definition};
+use ferrolite_sql_text::collations::{self, Replacement};
 use limbo_core::schema::{BTreeTable, Schema};
 
-use super::{Stop, vector_indexes};
+use super::{ConversionOptions, Stop, vector_indexes};
 use crate::import_check::is_safe_to_parse;
 
 /// The schema of a file, in a spelling that the engine understands.
@@ -24,15 +25,23 @@ pub(super) struct Definitions {
     pub(super) changes: Vec<(SchemaEntry, &'static str)>,
     /// Whether the engine would mistake which column of a table is the rowid.
     pub(super) corrects_rowids: bool,
+    /// Whether a collation was replaced, so that any index may be in another order.
+    pub(super) changes_collations: bool,
 }
 
 impl Definitions {
-    pub(super) fn read(path: &ScratchPath) -> Result<Self, Stop> {
+    pub(super) fn read(path: &ScratchPath, options: &ConversionOptions) -> Result<Self, Stop> {
         let mut this = Self {
             entries: validate::schema(path)?,
             changes: Vec::new(),
             corrects_rowids: false,
+            changes_collations: false,
         };
+        let listed = options.without.iter();
+        let replacements: Vec<_> = listed.filter_map(|it| Replacement::of_listed(it)).collect();
+        this.changes_collations = this.edit("its collations are replaced", |_, sql| {
+            collations::replace(sql, &replacements)
+        });
         this.edit("names in brackets are now in backquotes", |_, sql| {
             Some(bracket_identifiers::with_quotes(sql).ok()??.text)
         });

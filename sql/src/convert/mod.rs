@@ -54,7 +54,7 @@ pub use self::Progress as Watch;
 pub struct ConversionOptions {
     /// Replace invalid bytes in TEXT values with U+FFFD.
     pub lossy: bool,
-    /// Tables, indexes, views and triggers to omit.
+    /// Tables, indexes, views and triggers to omit, and [listed](ferrolite_sql_text::collations::Replacement::listed) replacements of collations.
     pub without: Vec<String>,
 }
 
@@ -167,8 +167,9 @@ pub fn is_needed(path: &Path) -> Result<bool, Error> {
 pub fn is_needed_at(path: &ScratchPath) -> Result<bool, Error> {
     let look = || {
         let content = Content::open(path)?;
-        let definitions = Definitions::read(path)?;
-        let plan = Plan::new(&definitions, &content, &ConversionOptions::default(), &[])?;
+        let options = ConversionOptions::default();
+        let definitions = Definitions::read(path, &options)?;
+        let plan = Plan::new(&definitions, &content, &options, &[])?;
         Ok(plan.changes_rows() || definitions.corrects_rowids)
     };
     Ok(Stop::split(look())?.unwrap_or(true))
@@ -267,7 +268,12 @@ impl<'c> Conversion<'c> {
             ..
         } = *self;
         let content = Content::open(from)?;
-        let mut plan = Plan::new(&Definitions::read(from)?, &content, options, &self.skipped)?;
+        let mut plan = Plan::new(
+            &Definitions::read(from, options)?,
+            &content,
+            options,
+            &self.skipped,
+        )?;
         self.load_schema(&mut plan)?;
         let (page_size, header) = (target.page_size, content.header());
         let settings = Settings {

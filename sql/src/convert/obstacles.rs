@@ -22,7 +22,7 @@ impl Conversion<'_> {
     /// Adds objects to `self.skipped` until the rest of the schema loads, and returns the reasons.
     pub(super) fn skip_obstacles(&mut self) -> Result<Vec<Unsupported>, Stop> {
         let content = Content::open(&self.from)?;
-        let definitions = Definitions::read(&self.from)?;
+        let definitions = Definitions::read(&self.from, self.options)?;
         let order = creation_order(&definitions.entries);
         let mut obstacles = Vec::new();
         loop {

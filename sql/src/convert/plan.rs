@@ -9,6 +9,7 @@ use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_sql_dialect::connections::connect;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_text::collations::Replacement;
 use ferrolite_wal::view::{NoPages, WalView};
 use turso_parser::ast::SortOrder;
 
@@ -90,6 +91,7 @@ pub(super) struct Plan {
     pub(super) notes: Vec<String>,
     /// The shadow tables, whose changes do not concern the user.
     shadows: HashSet<String>,
+    pub(super) changes_collations: bool,
 }
 
 impl Plan {
@@ -113,6 +115,7 @@ impl Plan {
             orders: HashMap::new(),
             users: Vec::new(),
             notes: Vec::new(),
+            changes_collations: definitions.changes_collations,
             shadows: entries
                 .iter()
                 .flat_map(virtual_tables::shadow_tables)
@@ -338,7 +341,8 @@ impl Excluded {
         let mut omitted: Vec<_> = skipped.iter().collect();
         let (mut names, mut triggers) = (HashSet::new(), HashSet::new());
         let mut tables = Vec::new();
-        for name in &options.without {
+        let is_object = |name: &&String| Replacement::of_listed(name).is_none();
+        for name in options.without.iter().filter(is_object) {
             let is_it = |entry: &&SchemaEntry| entry.name.eq_ignore_ascii_case(name);
             if !entries.iter().any(|entry| is_it(&entry)) {
                 return Err(Stop::Unsupported(Unsupported {

@@ -213,6 +213,10 @@ pub(crate) fn unsupported(entry: &SchemaEntry, reason: String) -> Unsupported {
             kind.to_uppercase()
         ),
     };
+    let remedy = match reason.split_once("no such collation sequence: ") {
+        Some((_, name)) => format!("import the file with --collation {name}=NOCASE; or {remedy}"),
+        None => remedy,
+    };
     Unsupported {
         object: format!("{} {}", entry.kind, entry.name),
         reason,

@@ -7,6 +7,7 @@ use crate::harness::{Cluster, finished, program, text};
 /// Files written by the sqlite3 program; see `make` beside them.
 const SPELLINGS: &[u8] = include_bytes!("../../../sql/tests/fixtures/spellings.sqlite");
 const OBSTACLES: &[u8] = include_bytes!("../../../sql/tests/fixtures/obstacles.sqlite");
+const COLLATIONS: &[u8] = include_bytes!("../../../sql/tests/fixtures/collations.sqlite");
 
 /// Runs commands in the directory of a single node.
 struct User(Cluster);
@@ -230,6 +231,34 @@ async fn conversions_and_obstacles_of_a_file_are_reported() {
         .await;
     let query = "shell b: SELECT name FROM sqlite_schema; SELECT a FROM t";
     assert_eq!(user.output(query).await, "tags\nt\nchained\n1\n");
+}
+
+#[tokio::test]
+async fn collations_are_replaced_and_broken_triggers_are_named() {
+    let user = User(Cluster::start(1).await);
+    user.write("c.db", COLLATIONS);
+    user.reports("import c.db c", false, &["--collation"]).await;
+    let import = "import c.db c --collation UNICASE=binary --collation padded=";
+    user.reports(&format!("{import}nocase"), false, &["become equal"])
+        .await;
+    let (_, warnings) = user.run(&format!("{import}rtrim"), true).await;
+    let broken = |text: &str| {
+        ["first", "second", "third", "sound"]
+            .map(|it| text.contains(&format!("trigger {it} cannot run")))
+    };
+    assert_eq!(broken(&warnings), [true, true, true, false], "{warnings}");
+    let query = "PRAGMA integrity_check; SELECT a FROM t INDEXED BY by_a ORDER BY a; SELECT a FROM w ORDER BY a;
+        SELECT b FROM t INDEXED BY late WHERE a > 'a'";
+    let expected = "ok\nB\na\nc\nB\na\nc\ny\n";
+    assert_eq!(user.output(&format!("shell c: {query}")).await, expected);
+
+    let dump = user.output("shell c .dump").await;
+    user.write("c.sql", dump.replace("BINARY", "[unicase]"));
+    let (_, warnings) = user
+        .run("import c.sql d --collation unicase=BINARY", true)
+        .await;
+    assert_eq!(broken(&warnings), [true, true, true, false], "{warnings}");
+    assert_eq!(user.output(&format!("shell d: {query}")).await, expected);
 }
 
 #[tokio::test]

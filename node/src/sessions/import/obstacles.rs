@@ -12,9 +12,13 @@ pub(super) fn refusal(obstacles: &[Unsupported], invalid_text: Option<String>) -
                 .iter()
                 .map(|it| format!("  {}: {}", it.object, it.reason))
                 .collect();
+            let collation = match all.iter().any(|it| it.reason.contains("collation")) {
+                true => "; --collation NAME=NOCASE replaces a collation",
+                false => "",
+            };
             format!(
                 "{} objects are not supported:\n{}\n`ferrolite import --skip-unsupported` imports everything else; \
-                 --without NAME skips one object",
+                 --without NAME skips one object{collation}",
                 all.len(),
                 lines.join("\n")
             )

@@ -58,6 +58,15 @@ const ENTRIES: &[Entry] = &[
         "With --data-only, only INSERT statements are written.\nThe output recreates the schema and data in this \
          shell or in sqlite3.\nThe dump is a consistent snapshot. To write it to a file: .once FILE, then .dump",
     ),
+    Entry {
+        min_prefix: 2,
+        ..entry(
+            "edit",
+            "",
+            "Change the last statement in your text editor",
+            "The editor is VISUAL, EDITOR or vi. Its text returns to the prompt, where Enter runs it.",
+        )
+    },
     entry(
         "exit",
         "",

@@ -226,6 +226,7 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
             _ => Err(wrong()),
         },
         "nullvalue" => required().map(DotCommand::NullValue),
+        "edit" => Err(".edit works only at the prompt, on a line of its own".to_owned()),
         "once" => name().map(DotCommand::Once),
         "pager" => switch().map(DotCommand::Pager),
         "parameter" => match arguments {

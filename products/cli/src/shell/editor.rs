@@ -15,7 +15,7 @@ use ferrolite_client::Client;
 use parking_lot::Mutex;
 use rustyline::completion::{Completer, FilenameCompleter, Pair};
 use rustyline::error::ReadlineError;
-use rustyline::highlight::Highlighter;
+use rustyline::highlight::{CmdKind, Highlighter};
 use rustyline::hint::{Hint, Hinter};
 use rustyline::history::FileHistory;
 use rustyline::validate::{ValidationContext, ValidationResult, Validator};
@@ -23,8 +23,8 @@ use rustyline::{CompletionType, Context, Event, EventHandler, Helper};
 use tokio::sync::oneshot;
 
 use super::complete::{Completion, Names, TableNames};
-use super::history;
 use super::keys::Keys;
+use super::{external_editor, highlight, history};
 use crate::cluster;
 use crate::error::{Error, Result};
 use crate::sql::Splitter;
@@ -97,6 +97,7 @@ impl Editor {
             line_editor,
             interrupted,
             history_path,
+            last_statement: String::new(),
         };
         thread::Builder::new()
             .name("line-editor".to_owned())
@@ -150,6 +151,7 @@ struct PromptLoop {
     interrupted: Arc<AtomicBool>,
     /// `None` if the history cannot be saved to a file.
     history_path: Option<PathBuf>,
+    last_statement: String,
 }
 
 impl PromptLoop {
@@ -165,12 +167,25 @@ impl PromptLoop {
     }
 
     fn read(&mut self, prompt: &str) -> Result<PromptInput> {
-        let read = self.line_editor.readline(prompt);
-        let typed = interpret_input(read, self.interrupted.swap(false, Ordering::Relaxed))?;
-        if let PromptInput::Text(text) = &typed {
-            self.remember(text)?;
+        let mut edited = String::new();
+        loop {
+            let read = (self.line_editor).readline_with_initial(prompt, (&edited, ""));
+            let typed = interpret_input(read, self.interrupted.swap(false, Ordering::Relaxed))?;
+            let PromptInput::Text(text) = &typed else {
+                return Ok(typed);
+            };
+            if !external_editor::is_requested(text) {
+                if text.trim_start().starts_with(|first| first != '.') {
+                    self.last_statement.clone_from(text);
+                }
+                return self.remember(text).map(|()| typed);
+            }
+            edited.clear();
+            match external_editor::edit(&self.last_statement) {
+                Ok(text) => (self.last_statement, edited) = (text.clone(), text),
+                Err(error) => eprintln!("-- nothing was edited: {error}"),
+            }
         }
-        Ok(typed)
     }
 
     /// Appends an input to the history file immediately, so that none is lost if the shell is killed.
@@ -270,6 +285,17 @@ impl Hinter for SqlHelper {
 }
 
 impl Highlighter for SqlHelper {
+    fn highlight<'l>(&self, line: &'l str, _: usize) -> Cow<'l, str> {
+        match highlight::applies(line) {
+            true => highlight::colored(line).into(),
+            false => line.into(),
+        }
+    }
+
+    fn highlight_char(&self, line: &str, _: usize, kind: CmdKind) -> bool {
+        kind != CmdKind::MoveCursor && highlight::applies(line)
+    }
+
     fn highlight_hint<'h>(&self, hint: &'h str) -> Cow<'h, str> {
         format!("\x1b[2m{hint}\x1b[0m").into()
     }

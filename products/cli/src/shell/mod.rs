@@ -24,6 +24,8 @@ pub mod complete;
 pub mod dot;
 pub mod dump;
 pub mod editor;
+mod external_editor;
+mod highlight;
 pub mod history;
 pub mod import;
 mod keys;

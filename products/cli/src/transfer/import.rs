@@ -3,6 +3,7 @@
 mod command_line;
 mod dump;
 pub(super) mod pages;
+pub mod triggers;
 
 use std::path::{Path, PathBuf};
 
@@ -10,6 +11,7 @@ use anstream::println;
 use clap::Args;
 use ferrolite_client::ConversionOptions;
 use ferrolite_pager::format::RawHeader;
+use ferrolite_sql_text::collations::Replacement;
 
 use super::file_type::{ExpectedType, FileType};
 use super::header;
@@ -82,6 +84,9 @@ struct FurtherArgs {
     /// Skip and report the unsupported objects of an SQLite file or dump, and the views and triggers that use them
     #[arg(long)]
     skip_unsupported: bool,
+    /// Replace an application's collation with BINARY, NOCASE or RTRIM, as in unicase=NOCASE; may be repeated
+    #[arg(long, value_name = "NAME=BUILTIN")]
+    collation: Vec<Replacement>,
     /// Run an SQL dump in an existing database. With a tabular file, require that the table exists
     #[arg(long, conflicts_with = "replace")]
     append: bool,
@@ -168,6 +173,9 @@ impl Job {
             _ if self.args.lossy || !self.args.without.is_empty() => {
                 "is neither an SQLite file nor a dump, so --without and --lossy do not apply"
             }
+            _ if !self.further.collation.is_empty() => {
+                "is neither an SQLite file nor a dump, so --collation does not apply"
+            }
             _ => return Ok(()),
         };
         Err(Error::input(format!("{} {problem}", input.name())))
@@ -189,12 +197,13 @@ impl Job {
             ));
         }
         let client = cluster::connect(&args.servers).await?;
+        let collations = self.further.collation.iter().map(Replacement::listed);
         let options = pages::Options {
             replace: args.replace,
             skip_unsupported: self.further.skip_unsupported,
             conversion: ConversionOptions {
                 lossy: args.lossy,
-                without: args.without.clone(),
+                without: args.without.iter().cloned().chain(collations).collect(),
             },
         };
         pages::refuse_existing(&client, &options, [args.database.as_str()]).await?;

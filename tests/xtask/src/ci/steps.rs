@@ -117,7 +117,9 @@ pub const STEPS: &[Step] = &[
     step("programs for dqlite",       Always,   Waiting,   TestBuild, "on_c_library debug products/c-library/tests/programs/run"),
     step("search",                    Always,   Waiting,   TestBuild, "tests/clients/search/run"),
     step("status page",               Always,   Waiting,   TestBuild, r#"STATUS_PAGE="$examples/status-page" tests/clients/page/run"#),
+    step("data view",                 Always,   Waiting,   TestBuild, "tests/clients/page/data"),
     step("browser guard",             Always,   Waiting,   TestBuild, "tests/clients/page/origins"),
+    step("prompt",                    Always,   Waiting,   TestBuild, "tests/clients/prompt"),
     step("playground",                Always,   Waiting,   TestBuild, "playground"),
 
     step("tutorial",                  Always,   Alone,     TestBuild, r#"tests/clients/tutorial/run "$FERROLITE""#),

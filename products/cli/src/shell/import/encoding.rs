@@ -6,6 +6,7 @@
 
 use std::io::{self, Read};
 
+use encoding_rs::DecoderResult;
 use ferrolite_text::Utf16;
 
 /// A character encoding.
@@ -17,7 +18,7 @@ pub enum Encoding {
     Utf16Le,
     /// Big-endian UTF-16.
     Utf16Be,
-    /// A single-byte extension of ASCII.
+    /// An extension of ASCII.
     Bytes(&'static Table),
 }
 
@@ -25,7 +26,7 @@ pub enum Encoding {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Table {
     name: &'static str,
-    /// 128 characters, with U+FFFD for unassigned bytes.
+    /// 128 characters, with U+FFFD for unassigned bytes. Empty for an encoding of several bytes, which `encoding_rs` decodes.
     high: &'static str,
 }
 
@@ -40,7 +41,22 @@ const ALIASES: &[(&str, &str)] = &[
     ("latin2", "iso-8859-2"),
     ("latin9", "iso-8859-15"),
     ("macroman", "macintosh"),
+    ("sjis", "shift_jis"),
+    ("cp932", "shift_jis"),
+    ("ms932", "shift_jis"),
+    ("windows31j", "shift_jis"),
+    ("gbk", "gb18030"),
+    ("gb2312", "gb18030"),
+    ("cp936", "gb18030"),
+    ("cp949", "euc-kr"),
+    ("uhc", "euc-kr"),
+    ("cp950", "big5"),
+    ("big5hkscs", "big5"),
 ];
+
+const fn multibyte(name: &'static str) -> Table {
+    Table { name, high: "" }
+}
 
 /// The size of one read.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -58,7 +74,8 @@ impl Encoding {
             kept.collect::<String>().to_ascii_lowercase()
         };
         let asked = plain(name);
-        let alias = ALIASES.iter().find(|(alias, _)| *alias == asked);
+        let code_page = asked.replace("windows", "cp");
+        let alias = ALIASES.iter().find(|it| it.0 == asked || it.0 == code_page);
         let asked = alias.map_or(asked, |(_, name)| plain(name));
         // `cp1252` and `windows-1252` name the same encoding.
         let without_maker = |name: &str| {
@@ -138,7 +155,7 @@ impl Encoding {
         reading("windows-1252", bytes)
     }
 
-    /// Returns up to three common encodings in which the bytes look like words, each with its text. Without any, it is a [`guess`](Self::guess).
+    /// Returns the common encodings in which the bytes look like words, each with its text. Without any, it is a [`guess`](Self::guess).
     pub(super) fn readings(bytes: &[u8]) -> Vec<(&'static str, String)> {
         let common = [
             "windows-1252",
@@ -153,6 +170,13 @@ impl Encoding {
                 found.push((name, text));
             }
         }
+        // All but the first also give ideographs for Cyrillic words.
+        let count = if found.is_empty() { usize::MAX } else { 1 };
+        let east_asian = ["shift_jis", "gb18030", "big5", "euc-kr"]
+            .into_iter()
+            .take(count);
+        let east_asian = east_asian.filter_map(|name| reading(name, bytes));
+        found.extend(east_asian.filter(|it| is_east_asian(&it.1)));
         match found.is_empty() {
             true => Vec::from_iter(Self::guess(bytes)),
             false => found,
@@ -187,11 +211,20 @@ fn is_plausible(text: &str) -> bool {
         && !chars.windows(4).any(|it| it.iter().all(is_accented))
 }
 
+/// Western text that is misread so has single ideographs in its words, or half-width kana.
+fn is_east_asian(text: &str) -> bool {
+    let is_wide = |c: &char| matches!(c, '\u{3000}'..='\u{9fff}' | '\u{ac00}'..='\u{d7a3}' | '\u{ff01}'..='\u{ff5e}');
+    let chars: Vec<char> = text.chars().collect();
+    chars.iter().all(|c| c.is_ascii() || is_wide(c))
+        && chars.windows(2).any(|it| it.iter().all(is_wide))
+}
+
 /// A reader that converts text to UTF-8.
 pub struct Decoder<R> {
     source: R,
     encoding: Encoding,
     high: Vec<char>,
+    multibyte: Option<encoding_rs::Decoder>,
     /// The bytes of an incomplete character.
     rest: Vec<u8>,
     text: Vec<u8>,
@@ -205,10 +238,15 @@ impl<R: Read> Decoder<R> {
             Encoding::Bytes(table) => table.high.chars().collect(),
             _ => Vec::new(),
         };
+        let multibyte = matches!(encoding, Encoding::Bytes(table) if table.high.is_empty())
+            .then(|| encoding_rs::Encoding::for_label(encoding.name().as_bytes()));
         Self {
             source,
             encoding,
             high,
+            multibyte: multibyte
+                .flatten()
+                .map(|it| it.new_decoder_without_bom_handling()),
             rest: Vec::new(),
             text: Vec::new(),
             served: 0,
@@ -229,6 +267,12 @@ impl<R: Read> Decoder<R> {
     /// Decodes the buffered bytes. If `ends` is set, an incomplete character is invalid.
     fn decode(&mut self, ends: bool) {
         let bytes = std::mem::take(&mut self.rest);
+        if let Some(decoder) = &mut self.multibyte {
+            decode_multibyte(decoder, &bytes, ends, &mut self.text);
+            // A decoder must not be used after the end.
+            self.multibyte.take_if(|_| ends);
+            return;
+        }
         let utf16 = match self.encoding {
             Encoding::Utf8 => {
                 self.text.extend_from_slice(&bytes);
@@ -253,6 +297,26 @@ impl<R: Read> Decoder<R> {
         });
         utf16.characters(complete).for_each(|c| self.put(c));
         self.rest.extend_from_slice(rest);
+    }
+}
+
+fn decode_multibyte(
+    decoder: &mut encoding_rs::Decoder,
+    mut bytes: &[u8],
+    ends: bool,
+    text: &mut Vec<u8>,
+) {
+    let mut part = [0; 4096];
+    loop {
+        let (result, read, written) =
+            decoder.decode_to_utf8_without_replacement(bytes, &mut part, ends);
+        text.extend(part.iter().take(written));
+        bytes = bytes.split_at(read).1;
+        match result {
+            DecoderResult::InputEmpty => return,
+            DecoderResult::OutputFull => {}
+            DecoderResult::Malformed(..) => text.push(NO_CHARACTER),
+        }
     }
 }
 
@@ -283,6 +347,7 @@ impl<R: Read> Read for Decoder<R> {
 /// From the Unicode Consortium's mappings. Control characters are omitted, because text files do not contain them.
 #[rustfmt::skip]
 const TABLES: &[Table] = &[
+    multibyte("shift_jis"), multibyte("euc-jp"), multibyte("iso-2022-jp"), multibyte("gb18030"), multibyte("big5"), multibyte("euc-kr"),
     Table {
         name: "windows-1250",
         high: "€\u{fffd}‚\u{fffd}„…†‡\u{fffd}‰Š‹ŚŤŽŹ\u{fffd}‘’“”•–—\u{fffd}™š›śťžź\u{a0}ˇ˘Ł¤Ą¦§¨©Ş«¬\u{ad}®Ż°±˛ł´µ¶·¸ąş»Ľ˝ľżŔÁÂĂÄĹĆÇČÉĘËĚÍÎĎĐŃŇÓÔŐÖ×ŘŮÚŰÜÝŢßŕáâăäĺćçčéęëěíîďđńňóôőö÷řůúűüýţ˙",
@@ -396,7 +461,11 @@ mod tests {
     #[test]
     fn tables_are_whole() {
         for table in TABLES {
-            assert_eq!(table.high.chars().count(), 128, "{}", table.name);
+            let is_multibyte = Decoder::new(&b""[..], Encoding::Bytes(table))
+                .multibyte
+                .is_some();
+            let expected = if is_multibyte { 0 } else { 128 };
+            assert_eq!(table.high.chars().count(), expected, "{}", table.name);
             assert_eq!(Encoding::named(table.name), Ok(Encoding::Bytes(table)));
         }
     }

@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::render::cell;
 use crate::sql::literal;
 
-/// The number of leading records that are searched for the header.
+/// The number of leading records that are searched for the header, besides those that are too short for it.
 const MAX_LINES_ABOVE: usize = 20;
 /// The maximum number of records in the sample.
 const MAX_RECORDS: usize = 1_000;
@@ -138,11 +138,17 @@ pub(super) fn sample_rows(mut reader: Reader<'_>) -> Result<Option<Vec<SampleRec
     Ok(reader.keys().is_none().then_some(sample))
 }
 
+/// Returns the number of records among which the header may be.
+fn searched(sample: &[SampleRecord], usual: usize) -> usize {
+    let prose = sample.iter().take_while(|it| it.fields.len() < usual);
+    prose.count() + MAX_LINES_ABOVE
+}
+
 /// Finds the header row of a table whose rows usually have `usual` values.
 fn find_header(sample: &[SampleRecord], usual: usize) -> Option<&SampleRecord> {
     let is_complete =
         |record: &SampleRecord| record.width >= usual && record.filled() == record.width;
-    for (index, record) in sample.iter().enumerate().take(MAX_LINES_ABOVE) {
+    for (index, record) in sample.iter().enumerate().take(searched(sample, usual)) {
         let (above, below) = (sample.get(..index)?, sample.get(index + 1..)?);
         let is_detached = below
             .first()
@@ -516,12 +522,12 @@ pub fn existing_head(
         unnamed: sample.first().map(|first| first.line),
         notes: Vec::new(),
     };
-    let most = match options.skip_lines {
-        Some(_) => 1,
-        None => MAX_LINES_ABOVE,
-    };
     let widths: Vec<usize> = sample.iter().map(|record| record.width).collect();
     let usual = separator::most_frequent(&widths);
+    let most = match options.skip_lines {
+        Some(_) => 1,
+        None => searched(sample, usual),
+    };
     for record in sample.iter().take(most) {
         let find_all = |names: &[String]| {
             let columns = names

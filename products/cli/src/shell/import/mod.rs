@@ -9,6 +9,7 @@
 mod batches;
 pub mod columns;
 mod command;
+mod comments;
 pub mod encoding;
 mod fields;
 mod first_row;

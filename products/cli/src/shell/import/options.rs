@@ -22,7 +22,7 @@ The separator, the encoding and title lines above the header row are detected. O
   --columns LIST   column names for a file without a header row
   --skip N         skip the first N lines and do not search for the header row
   --separator C    field separator; \\t for a tab, none for a single column
-  --encoding NAME  for example utf-16le, windows-1252, iso-8859-2, cp850
+  --encoding NAME  for example utf-16le, windows-1252, iso-8859-2, shift_jis, gbk
   --decimal C      decimal separator: a comma or a point
   --null TEXT      store NULL for fields equal to TEXT, instead of unquoted empty ones; repeatable
   --keep-blanks    keep spaces around unquoted values

@@ -12,6 +12,7 @@ use ferrolite_wire::Value;
 
 use self::conversions::{check_types_apply, existing_conversion, new_conversion, requested_types};
 use super::columns::ColumnStats;
+use super::comments::Comments;
 use super::header_row::{self, ExistingColumn, HeaderRow, SampleRecord};
 use super::options::{ExtraOptions, ImportOptions};
 use super::reader::{Reader, SAMPLE_BYTES, Syntax};
@@ -19,7 +20,7 @@ use super::records::Records;
 pub use super::rows::Rows;
 use super::schema::Column;
 use super::separator;
-use super::source::Source;
+use super::source::{Content, Source};
 use super::survey::Survey;
 use super::tsv;
 use super::types::{ColumnType, Conversion};
@@ -256,10 +257,21 @@ impl Plan {
             0 => is_width_known.then_some(existing.len()),
             named => Some(named),
         };
-        let syntax = Syntax::detect(source, &start, options, width, &mut notes)?;
+        let comments = match (&source.content, options.skip_lines) {
+            (Content::Delimited { .. }, None) => Comments::of(&start),
+            _ => Comments::default(),
+        };
+        if comments.lines > 0 {
+            notes.push(format!(
+                "the comments before line {} are skipped; use --skip 0 to start at the first line",
+                comments.lines + 1
+            ));
+        }
+        let table = start.get(comments.bytes..).unwrap_or_default();
+        let syntax = Syntax::detect(source, table, start.len(), options, width, &mut notes)?;
         // Excel and PowerShell may write a line of metadata first.
         let has_preamble = separator::said(&start).is_some() || start.starts_with(b"#TYPE ");
-        let skipped = options.skip_lines.unwrap_or(has_preamble.into());
+        let skipped = (options.skip_lines).unwrap_or(comments.lines.max(has_preamble.into()));
         let mut first_position = skipped.saturating_add(1);
         let sample = match &syntax {
             Syntax::Delimited(format) => {

@@ -20,10 +20,11 @@ pub(super) enum Syntax {
 }
 
 impl Syntax {
-    /// Detects the syntax from the start of the text. `columns` is the width of the table, if it exists.
+    /// Detects the syntax from the start of the table, which is the end of a sample. `columns` is the width of the table, if it exists.
     pub fn detect(
         source: &Source,
         start: &[u8],
+        sampled_bytes: usize,
         options: &ImportOptions,
         columns: Option<usize>,
         notes: &mut Vec<String>,
@@ -40,7 +41,7 @@ impl Syntax {
         let separator = match options.separator.or(separator::said(start)) {
             Some(separator) => separator,
             None => {
-                let is_cut = start.len() as u64 >= SAMPLE_BYTES;
+                let is_cut = sampled_bytes as u64 >= SAMPLE_BYTES;
                 let found = separator::find(start, is_cut, quotes, columns, tabs);
                 separator::choose(found, start, &source.name, tabs, notes)?
             }

@@ -16,7 +16,8 @@ pub(super) fn may_have_literal_quotes(
 ) -> bool {
     error.to_string().ends_with(TEXT_AFTER_QUOTE)
         && source.start(SAMPLE_BYTES).is_ok_and(|start| {
-            let syntax = Syntax::detect(source, &start, options, None, &mut Vec::new());
+            let syntax =
+                Syntax::detect(source, &start, start.len(), options, None, &mut Vec::new());
             !start.starts_with(b"\"") && syntax.is_ok_and(|it| it.separator() == Some(b'\t'))
         })
 }

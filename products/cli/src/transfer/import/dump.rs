@@ -6,6 +6,7 @@ mod script;
 use std::time::Instant;
 
 use ferrolite_client::{Client, Error as ClientError, Transaction};
+use ferrolite_sql_text::collations;
 
 use self::omissions::{Omissions, Target};
 use self::script::{Script, located};
@@ -72,7 +73,8 @@ pub(super) async fn load(client: &Client, input: &Input, job: &Job) -> Result<St
         pointer: "  nothing was imported".to_owned(),
     })?;
     transaction.commit().await.map_err(failed())?;
-    warnings.iter().for_each(|warning| warn(warning));
+    let broken = super::triggers::warnings(&client.with_database(database)).await;
+    warnings.iter().chain(&broken).for_each(|it| warn(it));
     Ok(rate(input.bytes(), started.elapsed()))
 }
 
@@ -171,7 +173,12 @@ impl Run<'_, '_> {
             if self.omissions.omits(&statement) {
                 continue;
             }
-            let Statement { text, line } = statement;
+            let Statement { mut text, line } = statement;
+            if let Some(replaced) = collations::replace(&text, &job.further.collation) {
+                let name = self.name;
+                (self.conversions).push(format!("{name} line {line}: its collations are replaced"));
+                text = replaced;
+            }
             for text in script.loader.adapt(&text).unwrap_or_else(|| vec![text]) {
                 self.add(Statement { text, line }).await?;
             }

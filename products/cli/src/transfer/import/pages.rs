@@ -108,6 +108,8 @@ pub(in crate::transfer) async fn load(
         Some(notes) => notes.iter().for_each(|note| warn(note)),
         None => warn_of_converted_tables(&client.with_database(database)).await,
     }
+    let broken = super::triggers::warnings(&client.with_database(database)).await;
+    broken.iter().for_each(|warning| warn(warning));
     Ok(summary)
 }
 

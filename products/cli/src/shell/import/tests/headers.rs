@@ -145,3 +145,74 @@ fn names_come_from_the_rows_above_the_data() {
         ["id", "Cat", "Dog", "Fish", "Bird", "Rat", "Pig", "Age"]
     );
 }
+
+#[test]
+fn a_preamble_may_be_long_and_look_like_rows() {
+    let (table, expected) = (
+        "year,ppm\n1958,315.7\n1959,316.5\n",
+        "year INTEGER, ppm REAL | 1958 315.7 | 1959 316.5",
+    );
+    for (line, count) in [
+        ("# Terms of use, a line\n", 50),
+        ("# \"a; b; c\r\n\r\n", 2000),
+        ("#Source: NOAA, 2027\n", 1),
+        ("% x\n", 30),
+    ] {
+        let text = line.repeat(count) + table;
+        check(csv(&text, "", &[]), expected, "comments before line");
+        check(
+            csv(&text, "", &["year INTEGER", "ppm REAL"]),
+            expected,
+            "comments before line",
+        );
+    }
+    let prose = "Terms of use\n".repeat(30) + table + &"1959,316.5\n".repeat(40);
+    assert_eq!(csv(&prose, "", &[]).unwrap().0.columns, ["year", "ppm"]);
+    let columns = |text: &str| csv(text, "", &[]).unwrap().0.columns;
+    assert_eq!(
+        columns("# a, b\n# year,ppm\n1958,315.7\n1959,316.5\n"),
+        ["# year", "ppm"]
+    );
+    assert_eq!(
+        columns("# Free, as is\nname,city\nAnn,Leeds\n"),
+        ["name", "city"]
+    );
+    assert_eq!(
+        columns("# name,city\nAnn,Leeds\nBob,York\n"),
+        ["# name", "city"]
+    );
+    assert_eq!(columns("#,name\n1,Ann\n2,Bob\n"), ["#", "name"]);
+    assert_eq!(
+        csv("#ff0000,1\n#00ff00,2\nblue,3\n", "--no-header", &[])
+            .unwrap()
+            .1
+            .len(),
+        3
+    );
+}
+
+#[test]
+fn east_asian_encodings_are_read_and_suggested() {
+    for (option, encoding, name) in [
+        ("Shift-JIS", encoding_rs::SHIFT_JIS, "元日の表"),
+        ("windows-932", encoding_rs::SHIFT_JIS, "ソ①"),
+        ("euc-jp", encoding_rs::EUC_JP, "元日"),
+        ("GBK", encoding_rs::GBK, "春节"),
+        ("big5", encoding_rs::BIG5, "許功蓋"),
+        ("cp949", encoding_rs::EUC_KR, "설날"),
+    ] {
+        // Characters straddle the ends of the reads.
+        let text = format!("day,name\n{}", format!("1,{name}\n").repeat(9000));
+        let (bytes, ..) = encoding.encode(&text);
+        let (_, rows) = super::read("f.csv", &bytes, &format!("--encoding {option}"), &[]).unwrap();
+        assert_eq!(rows, vec![vec![1.into(), name.into()]; 9000], "{option}");
+    }
+    check_error(
+        super::read("f.csv", b"day,name\n1,\x8c\xb3\x93\xfa\n", "", &[]),
+        "--encoding shift_jis",
+    );
+    check_error(
+        super::read("f.csv", b"day,name\n1,\x8c", "--encoding sjis", &[]),
+        "line 2",
+    );
+}
