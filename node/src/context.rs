@@ -14,6 +14,7 @@ use crate::backup_health::BackupHealth;
 use crate::certificates::Certificates;
 use crate::environment::encryption::Encryption;
 use crate::replica::handle::Handle;
+use crate::sessions::functions::Relay;
 use crate::settings_record::SettingsRecord;
 use crate::users::Users;
 
@@ -35,6 +36,7 @@ pub(crate) struct Context {
     /// The number of requests in the dqlite protocol, by which a connection sees whether others are active.
     pub(crate) requests: AtomicU64,
     pub(crate) shutdown: Shutdown,
+    pub(crate) relay: Option<Relay>,
     pub(crate) page_size: u32,
     pub(crate) dqlite_parameters: bool,
     pub(crate) certificates: Option<Arc<Certificates>>,

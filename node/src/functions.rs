@@ -13,9 +13,12 @@ use std::sync::Arc;
 use ferrolite_sql::{Accumulator, Function, OwnedValue, ValueRef};
 
 use crate::node::NodeBuilder;
+use crate::sessions::functions::Relay;
 
 #[doc(hidden)]
 pub use crate::node::ClientFunctions;
+#[doc(hidden)]
+pub use crate::sessions::functions::Declared;
 pub use ferrolite_sql::FunctionKind;
 pub use ferrolite_wire::Value;
 
@@ -107,13 +110,24 @@ impl NodeBuilder {
         self.functions.push(definition.0);
         self
     }
+
+    /// For a node whose clients are other processes of its application: `relay` returns a function that calls theirs, and a shutdown
+    /// waits for their transactions. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn shared_between_processes(
+        mut self,
+        relay: impl Fn(&Declared) -> Definition + Send + Sync + 'static,
+    ) -> Self {
+        self.relay = Some(Relay(Arc::new(move |declared| relay(declared).0)));
+        self
+    }
 }
 
 impl ClientFunctions {
     /// Defines, replaces or removes the function `name`.
     ///
     /// # Errors
-    /// Returns the reason if the name is invalid, or is that of a built-in function or of one of the node.
+    /// Returns the reason if the arity is an empty range.
     pub fn set(&self, name: &str, definition: Option<Definition>) -> Outcome<()> {
         let function = definition.map(|it| it.0);
         let set = self.of_client.set(&self.of_node, name, function);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ferrolite_wire::{Secret, heartbeat};
 
 use crate::access::{Access, ClientCredentials, Login};
-use crate::host::Host;
+use crate::host::{Host, Successor};
 use crate::identity::Identity;
 use crate::stale::Staleness;
 use crate::{Client, Error, Node, Result, StaleClient};
@@ -34,6 +34,7 @@ pub(crate) struct Config {
     pub(crate) login: Option<Login>,
     /// The embedded node that opens all connections, if any.
     pub(crate) host: Option<Arc<dyn Host>>,
+    pub(crate) successor: Option<Arc<dyn Successor>>,
 }
 
 /// A builder that configures and connects a [`Client`].
@@ -67,6 +68,7 @@ impl Default for Builder {
                 credentials: None,
                 login: None,
                 host: None,
+                successor: None,
             },
         }
     }
@@ -192,6 +194,13 @@ impl Builder {
     #[doc(hidden)]
     pub fn host(mut self, host: Arc<dyn Host>) -> Self {
         self.config.host = Some(host);
+        self
+    }
+
+    /// Sets what happens when a server refuses the connection. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn successor(mut self, successor: Arc<dyn Successor>) -> Self {
+        self.config.successor = Some(successor);
         self
     }
 

@@ -137,7 +137,13 @@ impl Connection {
                 }
                 return Ok(transport);
             }
-            let stream = dial(address, limit).await?;
+            let stream = match (dial(address, limit).await, config.successor.clone()) {
+                (Err(_), Some(successor)) => {
+                    tokio::task::spawn_blocking(move || successor.take_over()).await?;
+                    dial(address, limit).await?
+                }
+                (dialed, _) => dialed?,
+            };
             // Nodes use plaintext on Unix sockets in the file system, where file permissions control access.
             let is_file = address.starts_with(UNIX_PREFIX);
             let socket = match config.credentials.as_ref().filter(|_| !is_file) {

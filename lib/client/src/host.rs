@@ -31,3 +31,9 @@ pub trait Host: Debug + Send + Sync {
     /// Connects to the node with this address. A TLS handshake is complete afterwards. The caller enforces `timeout`.
     fn connect<'a>(&'a self, address: &'a str, timeout: Duration) -> Connecting<'a>;
 }
+
+/// Starts a server in this process when the one at the client's address has gone. Not part of the stable API.
+pub trait Successor: Debug + Send + Sync {
+    /// It may block, and need not succeed. The client tries to connect again afterwards.
+    fn take_over(&self);
+}

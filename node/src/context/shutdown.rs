@@ -10,6 +10,8 @@ use tokio::time::{Instant, sleep};
 
 /// How long running requests may delay the shutdown.
 const GRACE: Duration = Duration::from_secs(2);
+/// The same for a node that awaits transactions.
+const GRACE_OF_TRANSACTIONS: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// See the [module](self). Each side stores its own value and then loads the other's, so at least one sees the other.
@@ -17,6 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub(crate) struct Shutdown {
     has_begun: AtomicBool,
     running: AtomicUsize,
+    /// Whether an open transaction of another process counts as a running request.
+    pub(crate) awaits_transactions: bool,
 }
 
 /// Delays the shutdown until it is dropped.
@@ -29,6 +33,13 @@ impl Drop for Running<'_> {
 }
 
 impl Shutdown {
+    pub(crate) fn new(awaits_transactions: bool) -> Self {
+        Self {
+            awaits_transactions,
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn has_begun(&self) -> bool {
         self.has_begun.load(Ordering::SeqCst)
     }
@@ -42,7 +53,11 @@ impl Shutdown {
     /// Admits no more requests, and waits for the running ones.
     pub(crate) async fn begin(&self) {
         self.has_begun.store(true, Ordering::SeqCst);
-        let deadline = Instant::now() + GRACE;
+        let deadline = Instant::now()
+            + match self.awaits_transactions {
+                true => GRACE_OF_TRANSACTIONS,
+                false => GRACE,
+            };
         while self.running.load(Ordering::SeqCst) > 0 && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
         }

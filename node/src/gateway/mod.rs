@@ -115,7 +115,7 @@ pub(crate) async fn serve_in_process(
         .fetch_or(functions.is_some(), Ordering::Relaxed);
     let transport = Transport::Memory(stream);
     let mut opened = Connection::new(context, Version::One, BytesMut::new(), transport, caller);
-    opened.0.functions = functions;
+    (opened.0.functions, opened.0.is_embedded) = (functions, true);
     let served = pin!(serve_connection(opened, &senders));
     tokio::select! {
         biased;
@@ -137,29 +137,35 @@ async fn serve_connection(
         heartbeats: inbox.heartbeats(),
         is_idle: true,
     };
+    let mut running = None;
     while let Some(message) = connection.next_authorized(&mut inbox, &mut watch).await {
-        let Some(_running) = context.shutdown.admit() else {
+        running = running.or_else(|| context.shutdown.admit());
+        if running.is_none() {
             break;
-        };
+        }
         notice.is_idle = false;
         if matches!(&message, Ok(it) if heartbeat::is_request(it.header, &it.body)) {
             heartbeats.enable(senders);
             connection.horizon = inbox.wants_horizons.then(Horizon::default);
         }
         // Pinned first, because `select!` would copy this large future.
-        let answer = pin!(connection.answer(message, &mut watch));
-        let answered = tokio::select! {
-            biased;
-            // First, because a long script uses up the task's budget in every poll.
-            never = heartbeats.run(&mut timer) => match never {},
-            answered = answer => answered,
-            never = inbox.watch() => match never {},
+        let answered = {
+            let answer = pin!(connection.answer(message, &mut watch));
+            tokio::select! {
+                biased;
+                // First, because a long script uses up the task's budget in every poll.
+                never = heartbeats.run(&mut timer) => match never {},
+                answered = answer => answered,
+                never = inbox.watch() => match never {},
+            }
         };
         if let Err(reason) = answered {
             log::debug!(reason:%; "client connection closed");
             break;
         }
         notice.is_idle = true;
+        let is_awaited = context.shutdown.awaits_transactions && !connection.is_embedded;
+        running = running.filter(|_| is_awaited && connection.in_transaction());
     }
 }
 
@@ -218,8 +224,9 @@ struct Connection {
     has_committed: bool,
     /// Set if the client is go-dqlite's driver.
     go_transaction: Option<GoTransaction>,
-    /// Set for an embedded client that may define functions.
+    /// Set for an embedded client that may define functions, and for one that has declared some.
     functions: Option<SessionFunctions>,
+    is_embedded: bool,
     positions: changes::Positions,
     activity: Activity,
     /// Postponing a timer with each request is cheaper than creating one.
@@ -264,6 +271,7 @@ impl Connection {
             has_committed: false,
             go_transaction: None,
             functions: None,
+            is_embedded: false,
             positions: changes::Positions::default(),
             activity: Activity::default(),
             idle_timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
@@ -472,10 +480,14 @@ impl Connection {
         self.report_horizon();
         if self.reports_state {
             self.out.push_report(StateReport {
-                in_transaction: !self.databases.iter().all(ClientDatabase::is_autocommit),
+                in_transaction: self.in_transaction(),
                 is_partly_committed: has_failed && self.has_committed,
             });
         }
+    }
+
+    fn in_transaction(&self) -> bool {
+        !self.databases.iter().all(ClientDatabase::is_autocommit)
     }
 
     fn database(&mut self, db: u64) -> Result<&mut ClientDatabase, Failure> {

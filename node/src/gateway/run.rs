@@ -10,6 +10,7 @@ use super::rows::{BatchSink, UNCHARGED_BYTES};
 use super::{Connection, find};
 use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
+use crate::sessions::functions::{self, SessionFunctions};
 use crate::sessions::result_set::{Part, ResultHeader, ResultSet};
 use crate::sessions::streaming::{Client, RowFormat};
 use crate::sessions::text::Text;
@@ -39,6 +40,16 @@ impl Connection {
         params: Vec<Value>,
     ) -> Result<(), Failure> {
         let database = find(&mut self.databases, db)?;
+        if let Some((declaration, is_for_others)) = functions::declaration(&sql) {
+            if !(is_for_others && self.is_embedded) {
+                let (handle, relay) = (&self.context.handle, self.context.relay.as_ref());
+                let of_node = handle.store.functions();
+                self.functions = Some(SessionFunctions::declared(declaration, &of_node, relay)?);
+            }
+            return self.respond(&Response::Part(
+                ResultPart::without_rows(Summary::default()),
+            ));
+        }
         if let Some(functions) = &self.functions {
             database.set_functions(functions.current());
         }

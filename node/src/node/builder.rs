@@ -15,6 +15,7 @@ use crate::environment::encryption;
 use crate::error::Error;
 use crate::options::Options;
 use crate::peers::Dial;
+use crate::sessions::functions::Relay;
 use crate::settings_record::Choice;
 use crate::storage::dqlite_migration::DqliteMigration;
 use crate::sys::listener::Listener;
@@ -40,6 +41,7 @@ pub struct NodeBuilder {
     pub(super) dial: Option<Dial>,
     pub(super) any_addresses: bool,
     pub(crate) functions: Vec<ferrolite_sql::Function>,
+    pub(crate) relay: Option<Relay>,
     pub(super) certificates: Option<CertificateSource>,
     pub(super) encryption: encryption::Settings,
     pub(super) tls_optional: bool,
@@ -67,6 +69,7 @@ impl NodeBuilder {
             dial: None,
             any_addresses: false,
             functions: Vec::new(),
+            relay: None,
             certificates: None,
             encryption: Default::default(),
             tls_optional: false,

@@ -64,6 +64,13 @@ impl Node {
         (Builder::default().host(Arc::new(host)), functions)
     }
 
+    /// The index of the last committed log entry. Not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn committed(&self) -> u64 {
+        self.handle.status.borrow().committed
+    }
+
     /// Subscribes to changes of the leader and the members.
     ///
     /// ```no_run

@@ -94,7 +94,8 @@ impl NodeBuilder {
         })?;
         handle.journal.cluster.get_or_init(|| cluster.clone());
         handle.store.functions.get_or_init(|| functions);
-        (handle.vitals.has_functions).store(!self.functions.is_empty(), Ordering::Relaxed);
+        let has_functions = !self.functions.is_empty() || self.relay.is_some();
+        (handle.vitals.has_functions).store(has_functions, Ordering::Relaxed);
         handle
             .checks_addresses
             .get_or_init(|| !self.has_opaque_addresses());
@@ -220,7 +221,8 @@ impl NodeBuilder {
             encryption,
             has_plain_backup,
             requests: AtomicU64::new(0),
-            shutdown: Shutdown::default(),
+            shutdown: Shutdown::new(self.relay.is_some()),
+            relay: self.relay.clone(),
             handle: handle.clone(),
             max_body_bytes: self.options.max_message_bytes,
             busy_timeout: self.options.busy_timeout,

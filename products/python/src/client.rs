@@ -2,9 +2,12 @@
 
 use std::io::Seek;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolite_cli::transfer::import::triggers;
 use ferrolite_cli::transfer::{header, wal};
+use ferrolite_client::host::Successor;
 use ferrolite_client::{
     Builder, Certificates, ConversionOptions, ErrorCode, ImportOptions, MigrationOptions,
 };
@@ -30,6 +33,20 @@ pub(crate) struct Settings {
     tls_identity: Option<(PathBuf, PathBuf)>,
     failover_timeout: f64,
     setup: String,
+    take_over: Option<Py<PyAny>>,
+}
+
+#[derive(Debug)]
+struct Callback(Py<PyAny>);
+
+impl Successor for Callback {
+    fn take_over(&self) {
+        Python::try_attach(|py| {
+            if let Err(error) = self.0.call0(py) {
+                log::warn!("cannot take the node over: {error}");
+            }
+        });
+    }
 }
 
 impl Settings {
@@ -40,6 +57,9 @@ impl Settings {
             .retry_deadline(seconds(self.failover_timeout)?);
         if !self.setup.is_empty() {
             builder = builder.connection_setup(self.setup);
+        }
+        if let Some(callback) = self.take_over {
+            builder = builder.successor(Arc::new(Callback(callback)));
         }
         if let Some((name, secret)) = self.login {
             builder = builder.user(name, secret);
@@ -126,6 +146,13 @@ impl Client {
         Ok(())
     }
 
+    /// Opens another database in the background, so that its first connection finds the engine ready.
+    fn open_ahead(&self, py: Python<'_>, name: &str) -> PyResult<()> {
+        let client = self.plain()?.with_database(name);
+        runtime(py)?.spawn(async move { client.driver().await?.describe("SELECT 1").await });
+        Ok(())
+    }
+
     fn migrate(
         &self,
         py: Python<'_>,
@@ -190,6 +217,11 @@ impl Client {
             ConversionOptions::default(),
         );
         let import = client.import_with_report(&options, &conversion, false, source, |_| {});
-        Ok(wait(py, import)?.unwrap_or_default())
+        let notes = wait(py, import)?.unwrap_or_default();
+        Ok([
+            notes,
+            wait(py, async { Ok(triggers::warnings(client).await) })?,
+        ]
+        .concat())
     }
 }

@@ -4,16 +4,18 @@
 //! neither other clients nor Raft.
 
 use std::cell::Cell;
+use std::sync::Arc;
 
 use ferrolite_client::Value;
 use ferrolite_node::functions::{
-    self, Arguments, Arity, ClientFunctions, Definition, FunctionKind,
+    self, Arguments, Arity, ClientFunctions, Declared, Definition, FunctionKind,
 };
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
 use crate::errors::misuse;
 use crate::process::Local;
+use crate::thread_state;
 use crate::values::{converted, tuple};
 
 thread_local! {
@@ -25,18 +27,38 @@ pub(crate) fn is_running() -> bool {
     IS_RUNNING.get()
 }
 
-fn in_python<T>(call: impl FnOnce(Python<'_>) -> PyResult<T>) -> functions::Result<T> {
+/// Calls `function` as an SQL function, which must not wait for its own connection.
+#[pyfunction]
+pub(crate) fn call_for_statement<'py>(
+    function: &Bound<'py, PyAny>,
+    arguments: Bound<'py, PyTuple>,
+) -> PyResult<Bound<'py, PyAny>> {
+    running(|| function.call1(arguments))
+}
+
+fn running<T>(call: impl FnOnce() -> T) -> T {
     let was_running = IS_RUNNING.replace(true);
-    let outcome = Python::try_attach(|py| call(py).map_err(|error| error.value(py).to_string()));
+    let outcome = call();
     IS_RUNNING.set(was_running);
+    outcome
+}
+
+fn in_python<T>(call: impl FnOnce(Python<'_>) -> PyResult<T>) -> functions::Result<T> {
+    let attached = |py: Python<'_>| {
+        thread_state::keep(py);
+        call(py).map_err(|error| error.value(py).to_string())
+    };
+    let outcome = running(|| Python::try_attach(attached));
     Ok(outcome.ok_or("the Python interpreter is shutting down")??)
 }
 
 fn with_arguments<T>(
+    leading: &[Value],
     arguments: &Arguments<'_>,
     call: impl FnOnce(Bound<'_, PyTuple>) -> PyResult<T>,
 ) -> functions::Result<T> {
     let values = (0..arguments.len()).map(|index| arguments.get::<Value>(index));
+    let values = leading.iter().cloned().map(Ok).chain(values);
     let values = values.collect::<functions::Result<Vec<_>>>()?;
     in_python(|py| call(tuple(py, &values)?))
 }
@@ -48,7 +70,7 @@ pub(crate) struct Function {
     arity: Arity,
     kind: FunctionKind,
     is_aggregate: bool,
-    callable: Py<PyAny>,
+    callable: Arc<Py<PyAny>>,
 }
 
 #[pymethods]
@@ -69,26 +91,49 @@ impl Function {
                 false => FunctionKind::Volatile,
             },
             is_aggregate,
-            callable,
+            callable: Arc::new(callable),
         }
     }
 }
 
 impl Function {
-    pub(crate) fn definition(&self, py: Python<'_>) -> Definition {
-        let (arity, callable) = (self.arity.clone(), self.callable.clone_ref(py));
+    /// Returns the function that calls one of another process. `relay` receives its location, name and kind first. This needs no GIL.
+    pub(crate) fn relayed(relay: &Arc<Py<PyAny>>, declared: &Declared) -> Definition {
+        let function = Self {
+            name: declared.name.clone(),
+            arity: declared.arity.clone().into(),
+            kind: declared.kind,
+            is_aggregate: declared.is_aggregate,
+            callable: Arc::clone(relay),
+        };
+        let (location, name) = (declared.location.as_str(), declared.name.as_str());
+        function.with_leading(vec![
+            location.into(),
+            name.into(),
+            declared.is_aggregate.into(),
+        ])
+    }
+
+    pub(crate) fn definition(&self) -> Definition {
+        self.with_leading(Vec::new())
+    }
+
+    fn with_leading(&self, leading: Vec<Value>) -> Definition {
+        let (arity, callable) = (self.arity.clone(), Arc::clone(&self.callable));
         if !self.is_aggregate {
             return Definition::scalar(&self.name, arity, self.kind, move |arguments| {
-                with_arguments(arguments, |values| {
+                with_arguments(&leading, arguments, |values| {
                     converted(&callable.bind(values.py()).call1(values)?)
                 })
             });
         }
         // A failure of the factory is reported by the next call.
-        let begin = move || in_python(|py| callable.call0(py)).map_err(|it| it.to_string());
+        let begin = move || {
+            in_python(|py| callable.call1(py, tuple(py, &leading)?)).map_err(|it| it.to_string())
+        };
         let step = |state: &mut Result<Py<PyAny>, String>, arguments: &Arguments<'_>| {
             let state = state.as_ref().map_err(String::clone)?;
-            with_arguments(arguments, |values| {
+            with_arguments(&[], arguments, |values| {
                 state.call_method1(values.py(), "step", values).map(drop)
             })
         };
@@ -113,7 +158,7 @@ impl Functions {
 impl Functions {
     /// Defines, replaces or removes a function.
     fn set(&self, py: Python<'_>, name: &str, function: Option<&Function>) -> PyResult<()> {
-        let definition = function.map(|it| it.definition(py));
+        let definition = function.map(Function::definition);
         let functions = self.0.get()?;
         let set = py.detach(|| functions.set(name, definition));
         set.map_err(|reason| misuse(&reason))

@@ -10,7 +10,7 @@
 //! | `errors`, `values` | conversions |
 //! | `statement`, `session`, `shortcut` | SQL |
 //! | `client`, `users`, `changes`, `lease` | everything else that a client does |
-//! | `node`, `functions`, `logging` | the embedded node |
+//! | `node`, `functions`, `thread_state`, `logging` | the embedded node |
 
 mod changes;
 mod client;
@@ -23,6 +23,7 @@ mod process;
 mod session;
 mod shortcut;
 mod statement;
+mod thread_state;
 mod users;
 mod values;
 mod wait;
@@ -38,7 +39,7 @@ mod native {
     use crate::{
         changes::Changes,
         client::Client,
-        functions::{Function, Functions},
+        functions::{Function, Functions, call_for_statement},
         lease::Lease,
         logging::{Logs, start_logging},
         node::Node,

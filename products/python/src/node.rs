@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use ferrolite_client::ErrorCode;
 use ferrolite_node::{Error, recovery};
@@ -29,6 +29,8 @@ struct NodeSettings {
     non_voter: bool,
     login: Option<(String, String)>,
     functions: Vec<Py<Function>>,
+    /// Calls the functions of other processes, if the node is alone.
+    relay: Option<Py<PyAny>>,
     /// Options of `ferrolite serve`.
     options: Vec<OsString>,
 }
@@ -95,7 +97,10 @@ impl Node {
             builder = builder.user(name, secret);
         }
         for function in &settings.functions {
-            builder = builder.define(function.get().definition(py));
+            builder = builder.define(function.get().definition());
+        }
+        if let Some(relay) = settings.relay.map(Arc::new) {
+            builder = builder.shared_between_processes(move |it| Function::relayed(&relay, it));
         }
         let node = py.detach(|| builder.launch()).map_err(failure)?;
         Ok(Self {
@@ -117,6 +122,11 @@ impl Node {
         let members = members.map(|it| (it.id, it.address, it.role.to_string()));
         let leader = state.leader.map(|it| it.id);
         Ok((leader, state.is_leader, state.term, members.collect()))
+    }
+
+    /// The index of the last committed log entry.
+    fn committed(&self) -> PyResult<u64> {
+        self.with(ferrolite_node::Node::committed)
     }
 
     /// Why the node has halted, if it has.

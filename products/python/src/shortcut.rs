@@ -17,6 +17,8 @@ struct Package {
     cursor: Py<PyType>,
     reads: Py<PyDict>,
     adapted_plain_types: Py<PySet>,
+    sqlite3_adapters: Py<PyDict>,
+    seen_adapters: Py<PySet>,
     bind: Py<PyAny>,
 }
 
@@ -28,6 +30,8 @@ fn package(py: Python<'_>) -> PyResult<&Package> {
             cursor: get("ferrolite._cursor", "Cursor")?.extract()?,
             reads: get("ferrolite._channel", "reads")?.extract()?,
             adapted_plain_types: get("ferrolite._values", "adapted_plain_types")?.extract()?,
+            sqlite3_adapters: get("ferrolite._values", "sqlite3_adapters")?.extract()?,
+            seen_adapters: get("ferrolite._values", "seen_adapters")?.extract()?,
             bind: get("ferrolite._values", "bind")?.unbind(),
         })
     })
@@ -61,7 +65,9 @@ fn plain_read<'py>(
             return Ok(None);
         }
     }
-    if !sql.is_exact_instance_of::<PyString>() || !package.adapted_plain_types.bind(py).is_empty() {
+    let may_adapt = !package.adapted_plain_types.bind(py).is_empty()
+        || package.sqlite3_adapters.bind(py).len() > package.seen_adapters.bind(py).len();
+    if may_adapt || !sql.is_exact_instance_of::<PyString>() {
         return Ok(None);
     }
     let statement = package.reads.bind(py).get_item(sql)?;

@@ -75,7 +75,7 @@ def test_other_files_are_refused_and_kept(tmp_path):
     with contextlib.closing(sqlite3.connect(tmp_path / "old.db")) as old:
         old.execute("CREATE TABLE t AS SELECT 7")
     for path, reason in [
-        (tmp_path / "old.db", "import_file"),
+        (tmp_path / "old.db", "convert=True"),
         (tmp_path, "no Ferrolite"),
         (tmp_path / "a/b", "No such"),
     ]:
@@ -95,8 +95,9 @@ def test_three_nodes_in_one_process(tmp_path):
         dbs[0].execute("CREATE TABLE t AS SELECT 7")
         until(lambda: [member.role for member in nodes[0].members] == ["voter"] * 3)
         leader = until(lambda: nodes[0].leader).id - 1
-        with pytest.raises(ferrolite.NotSupportedError, match="Node"):
-            dbs[leader].create_function("f", 0, int)
+        dbs[leader].create_function("f", 0, int)
+        with pytest.raises(ferrolite.OperationalError, match="every node"):
+            dbs[leader].execute("SELECT f()")
         nodes[leader].close()
         assert one(dbs[leader - 1], "SELECT * FROM t") == 7
     with pytest.raises(ferrolite.OperationalError, match="member of a cluster"):

@@ -30,6 +30,7 @@ pub mod pipeline;
 pub mod pragma;
 mod programs;
 pub mod recompile;
+pub mod replaced_functions;
 mod replay;
 mod reserved_rowids;
 mod rewrites;

@@ -185,7 +185,8 @@ fn recompile(
 
 fn compile(client: &Arc<SessionContext>, sql: &str) -> Result<(Statement, Option<StatementInfo>)> {
     let (compiled, findings) = crate::with_context(client, sql.as_ptr().addr(), || {
-        budget::compilation::interruptible(|| client.connection.consume_stmt(sql))
+        let compile = || budget::compilation::interruptible(|| client.connection.consume_stmt(sql));
+        crate::replaced_functions::compiling(true, compile)
     });
     let (compiled, _) = compiled?.ok_or(LimboError::SchemaUpdated)?;
     *client.attached.home.lock() = findings.as_ref().and_then(|it| it.attached.home);

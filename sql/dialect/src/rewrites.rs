@@ -11,6 +11,7 @@ use ferrolite_sql_syntax::expansion::Measured;
 use ferrolite_sql_syntax::stage::rewrite::{Owner, Rewrite, Round};
 use turso_parser::ast::Stmt;
 
+use super::replaced_functions;
 use super::statement_info::StatementInfo;
 
 /// The [steps](work_limit) that all rewrites of a statement may take: a fixed number, plus a number per term.
@@ -71,5 +72,10 @@ fn run(
     optimizable: &mut optimizations::Features,
 ) -> Result {
     corrections::rewrite(round, input)?;
+    if let (Round::Names, Owner::Session { schemas, .. }) = (round, input.owner)
+        && replaced_functions::apply(input.stmt, input.scope, schemas)?
+    {
+        input.refresh()?;
+    }
     input.lend(optimizable, |input| optimizations::rewrite(round, input))
 }

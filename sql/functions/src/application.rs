@@ -1,6 +1,7 @@
 //! Application-defined functions: their names, their registration with the engine, and the statements that call them.
 //!
-//! They cannot replace a built-in function outside the [library](crate::library), because rules rely on what those do. Like
+//! They cannot take the name of a built-in function outside the [library](crate::library), because rules rely on what those do.
+//! A session's function of such a name gets a generated one, and the dialect renames the client's calls. Like
 //! every function that SQLite lacks, they are refused in CHECK constraints, generated columns and indexes. The stored data
 //! therefore never depends on a function that the next leader may lack or define differently.
 
@@ -50,9 +51,11 @@ impl Functions {
         let mut previous = None;
         for function in &functions {
             let name = function.0.name.as_str();
-            let reason = if !is_identifier(name) {
+            let reason = if function.0.replaces.is_some() {
+                continue;
+            } else if !is_identifier(name) {
                 "a name consists of up to 255 ASCII letters, digits and underscores, and does not begin with a digit"
-            } else if is_reserved(name) || hides_registered_aggregate(function) {
+            } else if is_reserved(name) {
                 "the name is that of a built-in function, or is reserved"
             } else if previous.replace(name) == Some(name) {
                 "it is already defined; to accept several numbers of arguments, give a range"
@@ -76,7 +79,25 @@ impl Functions {
         act()
     }
 
-    /// Returns these functions together with those of one session.
+    /// Marks a function that has just been defined as a session's. It may have any name.
+    #[must_use]
+    pub fn adopt(&self, function: Function) -> Function {
+        let name = function.name();
+        // The planner would take a call of a scalar function for one of the aggregate that the open database has.
+        let is_taken = !function.is_aggregate() && super::library::is_aggregate(name)
+            || !is_identifier(name)
+            || is_reserved(name)
+            || self.has(name);
+        function.of_session(is_taken)
+    }
+
+    /// Whether one of the functions has this name, in any case.
+    #[must_use]
+    pub fn has(&self, name: &str) -> bool {
+        self.0.iter().any(|it| it.name().eq_ignore_ascii_case(name))
+    }
+
+    /// Returns these functions together with those that one session has [adopted](Self::adopt).
     ///
     /// # Errors
     /// Fails like [`new`](Self::new).
@@ -101,13 +122,6 @@ fn is_identifier(name: &str) -> bool {
         && name
             .bytes()
             .all(|it| it.is_ascii_alphanumeric() || it == b'_')
-}
-
-/// The planner would take a call of such a function for one of the aggregate that the open database has.
-fn hides_registered_aggregate(function: &Function) -> bool {
-    function.0.is_of_session
-        && !function.is_aggregate()
-        && super::library::is_aggregate(&function.0.name)
 }
 
 fn is_reserved(name: &str) -> bool {

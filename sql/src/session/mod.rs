@@ -15,7 +15,6 @@ mod limits;
 pub(crate) mod migrate_without_rowid;
 mod preparation;
 mod private_engine;
-mod registration;
 mod replay;
 mod reuse;
 mod rule_trace;

@@ -1,5 +1,7 @@
 //! Compiling a client's SQL into a [`Statement`].
 
+mod registration;
+
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::error_messages::unique;
 use ferrolite_sql_runtime::budget;
@@ -109,7 +111,8 @@ impl Session {
             Ok(None) => Ok(None),
             Err(error) => Err(error),
         };
-        let parse = || budget::compilation::interruptible(compile);
+        let compile = || budget::compilation::interruptible(compile);
+        let parse = || dialect::replaced_functions::compiling(kind != Kind::Pragma, compile);
         let (prepared, findings) =
             ferrolite_sql_dialect::with_context(&self.client, sql.as_ptr().addr(), parse);
         // The dialect recognizes the statement by the address of its text. A copy would silently skip every rule.

@@ -4,6 +4,7 @@
     db = ferrolite.connect("ferrolite://a:9001,b:9001,c:9001/app")  # a cluster
     db = ferrolite.Node(1, "a:9001", "data", peers=[...]).connect("app")  # a member of a cluster in this process
 
+ferrolite.install() makes `import sqlite3` give this package.
 ferrolite.aio has the interface for asyncio, and ferrolite.django and ferrolite.sqlalchemy have the integrations.
 """
 
@@ -39,6 +40,7 @@ from ._errors import Warning as Warning
 from ._functions import Aggregate as Aggregate
 from ._functions import Function as Function
 from ._functions import enable_callback_tracebacks as enable_callback_tracebacks
+from ._install import install as install
 from ._node import Member as Member
 from ._node import Node as Node
 from ._row import Row as Row

@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterator
 from typing import IO, TYPE_CHECKING, Any
 
 from . import _codes as codes
-from ._errors import Error, ProgrammingError, UnavailableError, create
+from ._errors import Error, ProgrammingError, create
 from ._native import Runs, Statement
-from ._values import adapted_plain_types, bind, literal
+from ._values import adapts_plain_types, bind, literal
 
 if TYPE_CHECKING:
     from ._native import Lease, _Part
@@ -89,6 +89,23 @@ class Reader:
                 channel.lock.release()
 
 
+class ChangeCounter:
+    """The rows that a connection has changed. Only the node counts those of triggers, and a new leader starts again."""
+
+    def __init__(self) -> None:
+        self.total = 0
+        self.is_stale = False
+        # The total and the node's count when that was last read.
+        self._observed = 0, 0
+
+    def count(self, rows: int) -> None:
+        self.total += max(rows, 0)
+
+    def observe(self, of_node: int) -> None:
+        self.total = max(self.total, self._observed[0] + of_node - self._observed[1])
+        self._observed, self.is_stale = (self.total, of_node), False
+
+
 class Channel:
     """See the module. The methods that send something require the lock."""
 
@@ -99,32 +116,62 @@ class Channel:
         self.trace: Callable[[str], object] | None = None
         # The result that is still arriving.
         self.unread: _Unread | None = None
-        # Sends the runs of the executemany() whose parameters are being produced.
+        # Sends what must precede the next statement: a declaration, or the runs of an executemany() that is producing more.
         self.flush: Callable[[], None] | None = None
         # Whether transact() owns the transaction.
         self.is_guarded = False
+        self.changes = ChangeCounter()
+        self._is_declaring = False
 
     def run(self, statement: Statement, parameters: Any = ()) -> _Part:
         """Runs a statement, and returns the first part of its result."""
         if self.unread is not None or self.flush is not None or self.is_guarded:
             self._prepare(statement.ends_transaction)
-        if adapted_plain_types or self.trace is not None:
+        if adapts_plain_types() or self.trace is not None:
             parameters = self._bind_early(statement, parameters)
-        try:
-            return self.session.run(statement, parameters, _bind)
-        except UnavailableError as error:
-            return self.source.retry(error, lambda: self.session.run(statement, parameters, _bind))
+        self.changes.is_stale |= not statement.is_read
+        return self.session.run(statement, parameters, _bind)
 
     def command(self, sql: str) -> Rows:
         """Runs a statement whose result is small."""
         return self.run(statement_of(sql))[1]
 
-    def run_many(self, statement: Statement, parameters: Iterator[Any]) -> int:
-        """Runs a statement for each item, in batches, and returns the number of changed rows."""
+    def run_unseen(self, sql: str) -> Rows:
+        """Like command(), for a statement of the package that no callback or adapter receives."""
+        if self.unread is not None:
+            self._store(self.unread)
+        return self.session.run(Statement(sql), (), _bind)[1]
+
+    def declare(self, declaration: Callable[[], str]) -> None:
+        """Declares the connection's functions before its next statement. Libraries define dozens in a row."""
+
+        def flush() -> None:
+            self.run_unseen(declaration())
+            self.flush, self._is_declaring = None, False
+
+        if self.flush is None or self._is_declaring:
+            self.flush, self._is_declaring = flush, True
+        else:
+            self.flush()
+            self.run_unseen(declaration())
+
+    def total_changes(self) -> int:
+        """Any thread may call this without the lock. While another one runs a statement, it gets the count before that."""
+        if self.changes.is_stale and self.lock.acquire(blocking=False):
+            try:
+                with contextlib.suppress(Error):
+                    self.changes.observe(self.run_unseen("SELECT total_changes()")[0][0])
+            finally:
+                self.lock.release()
+        return self.changes.total
+
+    def run_many(self, statement: Statement, parameters: Iterator[Any], reads_ahead: bool) -> int:
+        """Runs a statement for each item, and returns the number of changed rows."""
         self._prepare(False)
+        self.changes.is_stale = True
         runs, changed, outer = Runs(statement), 0, self.flush
         commits_before = self.session.commits()
-        if adapted_plain_types or self.trace is not None:
+        if adapts_plain_types() or self.trace is not None:
             parameters = (self._bind_early(statement, item) for item in parameters)
 
         def flush() -> None:
@@ -142,7 +189,7 @@ class Channel:
             while has_more:
                 try:
                     # Outside a transaction, each run commits before the next is produced.
-                    has_more = runs.fill(parameters, _bind, not self.session.in_transaction)
+                    has_more = runs.fill(parameters, _bind, not (reads_ahead and self.session.in_transaction))
                 finally:
                     flush()
         finally:
@@ -151,8 +198,7 @@ class Channel:
 
     def run_script(self, script: str) -> None:
         self._prepare(True)
-        # Only a single statement can be repeated safely, so this one waits for the node.
-        self.source.reach(lambda: self.session.run(statement_of("SELECT 1"), (), _bind))
+        self.changes.is_stale = True
         self.session.run_script(script, self.trace)
 
     def abandon_transaction(self) -> None:

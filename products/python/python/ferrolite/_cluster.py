@@ -41,8 +41,10 @@ class Change(NamedTuple):
 class ChangeFeed:
     """An iterator of changes in commit order. It continues after a failover."""
 
-    def __init__(self, native: _native.Changes) -> None:
+    def __init__(self, native: _native.Changes, connection: object = None) -> None:
         self._native: _native.Changes | None = native
+        # A connection that is collected may stop its node.
+        self._connection = connection
 
     @property
     def position(self) -> str | None:
@@ -59,7 +61,7 @@ class ChangeFeed:
         return Change(**fields)
 
     def close(self) -> None:
-        self._native = None
+        self._native, self._connection = None, None
 
     def __enter__(self) -> Self:
         return self
@@ -73,8 +75,8 @@ class ChangeFeed:
 class Lease:
     """The exclusive right to do a job. It renews itself in the background until it is released."""
 
-    def __init__(self, native: _native.Lease) -> None:
-        self._native = native
+    def __init__(self, native: _native.Lease, connection: object = None) -> None:
+        self._native, self._connection = native, connection
 
     @property
     def token(self) -> int:
@@ -117,8 +119,8 @@ class User(NamedTuple):
 class Users:
     """The users of a cluster. The first one enables authentication, and must be an administrator."""
 
-    def __init__(self, native: _native.Users) -> None:
-        self._native = native
+    def __init__(self, native: _native.Users, connection: object = None) -> None:
+        self._native, self._connection = native, connection
 
     def add(self, name: str, password: str | None = None, permissions: Mapping[str, Permission] | None = None) -> None:
         """Adds a user. An administrator has the permissions {"*": "admin"}."""
@@ -152,14 +154,15 @@ class ClusterMethods:
     def _checked(self) -> Channel:
         raise NotImplementedError
 
+    def _opened(self) -> Channel:
+        raise NotImplementedError
+
     def _check_idle(self, call: str) -> None:
         if self._checked().session.in_transaction:
             raise ProgrammingError(f"{call} cannot run inside a transaction; commit or roll back first")
 
     def _client(self) -> _native.Client:
-        source = self._checked().source
-        source.reach(source.client.status)
-        return source.client
+        return self._checked().source.client
 
     def migrate(
         self, steps: Iterable[tuple[str, str]] | Mapping[str, str], *, accept_newer_schema: bool = False
@@ -178,13 +181,13 @@ class ClusterMethods:
         self._check_idle("lease()")
         lease = self._client().lease(name, ttl, True)
         assert lease is not None
-        return Lease(lease)
+        return Lease(lease, self)
 
     def try_lease(self, name: str, ttl: float = 10.0) -> Lease | None:
         """Like lease(), but returns None if a live process holds it."""
         self._check_idle("try_lease()")
         lease = self._client().lease(name, ttl, False)
-        return None if lease is None else Lease(lease)
+        return None if lease is None else Lease(lease, self)
 
     def changes(
         self, start: str = "now", *, follow: bool = True, tables: Iterable[str] = (), columns: Iterable[str] = ()
@@ -194,11 +197,11 @@ class ClusterMethods:
         start is "now", "first" for the oldest retained change, or a position. With follow=False, the feed ends after
         the changes that are committed so far.
         """
-        return ChangeFeed(self._client().changes(start, follow, _names(tables), _names(columns)))
+        return ChangeFeed(self._client().changes(start, follow, _names(tables), _names(columns)), self)
 
     @property
     def users(self) -> Users:
-        return Users(self._client().users())
+        return Users(self._client().users(), self)
 
     def status(self) -> dict[str, Any]:
         """Returns the leader's status."""

@@ -8,10 +8,12 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import _constants as constants
+from . import _install
 from ._cluster import ClusterMethods
 from ._codes import SQLITE_DONE
 from ._errors import NotSupportedError, OperationalError, ProgrammingError
-from ._functions import Accumulator, Aggregate, Function, define, report
+from ._functions import Accumulator, Aggregate, ConnectionFunctions, Function, report
+from ._standard import module as standard
 
 if TYPE_CHECKING:
     import sqlite3
@@ -28,8 +30,7 @@ _LIMITS = {
 class CompatibilityMethods(ClusterMethods):
     """A part of Connection."""
 
-    # The overloads of each function, by their number of arguments.
-    _functions: dict[str, dict[int, Function | Aggregate]] | None = None
+    _functions: ConnectionFunctions | None = None
 
     def _query(self, sql: str) -> Any:
         channel = self._checked()
@@ -39,38 +40,40 @@ class CompatibilityMethods(ClusterMethods):
 
     @property
     def total_changes(self) -> int:
-        """The number of rows that the connection has changed since it was opened, or since the last failover."""
-        return int(self._query("SELECT total_changes()"))
+        """The number of rows that the connection has changed since it was opened."""
+        return self._opened().total_changes()
 
     def create_function(
         self, name: str, narg: int, func: Callable[..., Any] | None, *, deterministic: bool = False
     ) -> None:
-        """Defines an SQL function for this connection, or removes it. It requires a single embedded node."""
+        """Defines an SQL function for this connection, or removes it. In a cluster, a call of it fails."""
         self._define(name, narg, None if func is None else Function(name, narg, func, deterministic))
 
     def create_aggregate(self, name: str, n_arg: int, aggregate_class: Callable[[], Accumulator] | None) -> None:
         """Like create_function(), for a class with the methods step() and finalize()."""
         self._define(name, n_arg, None if aggregate_class is None else Aggregate(name, n_arg, aggregate_class))
 
+    def create_collation(self, name: str, callback: Callable[[str, str], int] | None, /) -> None:
+        """Accepts a collation, because libraries register theirs when they connect. A statement that uses it fails."""
+        if not isinstance(name, str):
+            raise TypeError(f"create_collation() argument 1 must be str, not {type(name).__name__}")
+        if callback is not None and not callable(callback):
+            raise TypeError("parameter must be callable")
+        self.create_function(f"collate {name}", 2, callback)
+
     def _define(self, name: str, count: int, function: Function | Aggregate | None) -> None:
         channel = self._checked()
-        if channel.source.functions is None:
-            raise NotSupportedError(
-                "statements of this connection may run in another process, which would lack the function; "
-                "pass it to every node, with Node(functions=...)"
-            )
         with channel.lock:
-            defined = self._functions = self._functions or {}
-            overloads = {key: it for key, it in defined.get(name.lower(), {}).items() if key != count}
-            if function is not None:
-                overloads[count] = function
-            if len({type(it) for it in overloads.values()}) > 1:
-                raise NotSupportedError(f"{name}() cannot be both a scalar and an aggregate function")
+            functions = self._functions = self._functions or ConnectionFunctions()
             try:
-                channel.source.functions.set(name, define(overloads, is_local=True) if overloads else None)
-            except (ProgrammingError, ValueError) as error:
+                definition = functions.set(name, count, function)
+            except ValueError as error:
                 raise OperationalError(f"Error creating function: {error}") from None
-            defined[name.lower()] = overloads
+            source = channel.source
+            if source.functions is not None:
+                source.functions.set(name, definition and definition.native())
+            if source.is_reached_by_socket:
+                channel.declare(lambda: source.declaration(functions))
 
     def set_trace_callback(self, trace_callback: Callable[[str], object] | None) -> None:
         """Sets a function that receives the text of each statement, with the values of its parameters."""
@@ -105,10 +108,8 @@ class CompatibilityMethods(ClusterMethods):
 
     def iterdump(self, **options: Any) -> Iterator[str]:
         """Yields the database as SQL text. It uses the standard library's code, and has that version's options."""
-        from sqlite3.dump import _iterdump  # type: ignore[attr-defined]
-
         self._checked()
-        lines: Iterator[str] = _iterdump(self, **options)
+        lines: Iterator[str] = _install.standard_dump()._iterdump(self, **options)
         return lines
 
     @contextlib.contextmanager
@@ -151,9 +152,7 @@ class CompatibilityMethods(ClusterMethods):
         sleep: float = 0.250,
     ) -> None:
         """Replaces the database of target, which may be an sqlite3 connection, with a copy of this one, in one step."""
-        import sqlite3
-
-        if not isinstance(target, (CompatibilityMethods, sqlite3.Connection)):
+        if not isinstance(target, (CompatibilityMethods, standard.Connection)):
             raise TypeError(f"backup() argument 'target' must be a connection, not {type(target).__name__}")
         if target is self:
             raise ValueError("target cannot be the same connection instance")
@@ -166,7 +165,7 @@ class CompatibilityMethods(ClusterMethods):
             if isinstance(target, CompatibilityMethods):
                 target.import_file(path, replace=True)
             else:
-                with contextlib.closing(sqlite3.connect(path)) as copy:
+                with contextlib.closing(standard.connect(path)) as copy:
                     copy.backup(target)
         if progress is not None:
             progress(SQLITE_DONE, 0, self._query("PRAGMA page_count"))
@@ -177,9 +176,6 @@ class CompatibilityMethods(ClusterMethods):
 
     def blobopen(self, *arguments: object, **options: object) -> NoReturn:
         self._refuse("blobopen", "read a part of a blob with substr()")
-
-    def create_collation(self, *arguments: object) -> NoReturn:
-        self._refuse("create_collation", "sort by the result of a function")
 
     def create_window_function(self, *arguments: object) -> NoReturn:
         self._refuse("create_window_function", "use an aggregate in a correlated subquery")

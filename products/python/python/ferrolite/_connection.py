@@ -17,6 +17,7 @@ from ._compatibility import CompatibilityMethods
 from ._constants import LEGACY_TRANSACTION_CONTROL
 from ._cursor import Cursor, Parameters, RowFactory
 from ._errors import Error, ProgrammingError, UnavailableError
+from ._iterators import may_read_ahead, references
 from ._native import ConnectionBase, Session
 from ._retry import Retries
 from ._settings import Access, Location
@@ -51,7 +52,7 @@ class Connection(ConnectionBase, CompatibilityMethods):
 
     _channel: Channel | None = None
     _thread: int | None = None
-    # The session, while its queries need no lock, no transaction, no converters and no retry.
+    # The session, while its queries need no lock, no transaction and no converters.
     _plain_session: Session | None = None
     _refusal = "Base Connection.__init__ not called."
 
@@ -68,6 +69,7 @@ class Connection(ConnectionBase, CompatibilityMethods):
         *,
         autocommit: bool | int = LEGACY_TRANSACTION_CONTROL,
         node: Node | None = None,
+        convert: bool = False,
         **access: Any,
     ) -> None:
         if self._channel is not None:
@@ -77,8 +79,8 @@ class Connection(ConnectionBase, CompatibilityMethods):
         self._detect_types = detect_types
         self._thread = get_ident() if check_same_thread else None
         autocommit = _valid_autocommit(autocommit)
-        self.row_factory, self.text_factory = None, str
-        source = _sources.open_source(database, uri, node, timeout, Access(**access))
+        self.row_factory, self.text_factory, self._functions = None, str, None
+        source = _sources.open_source(database, uri, node, timeout, Access(**access), convert)
         try:
             self._channel = Channel(source)
         except BaseException:
@@ -126,7 +128,8 @@ class Connection(ConnectionBase, CompatibilityMethods):
 
     def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Cursor:
         """Runs a write for each item, on a new cursor."""
-        return Connection.cursor(self).executemany(sql, parameters)
+        count = references(parameters)
+        return Connection.cursor(self)._execute_many(sql, parameters, may_read_ahead(parameters, count))
 
     def executescript(self, sql_script: str, /) -> Cursor:
         """Runs several statements on a new cursor."""
@@ -165,7 +168,7 @@ class Connection(ConnectionBase, CompatibilityMethods):
             self._set_autocommit(channel, mode)
 
     def _set_autocommit(self, channel: Channel, mode: bool | int) -> None:
-        is_plain = mode is not False and not self._detect_types and not channel.source.is_guest
+        is_plain = mode is not False and not self._detect_types
         self._autocommit = mode
         self._plain_session = channel.session if is_plain and self._thread is not None else None
         self._begin_next()
@@ -311,6 +314,7 @@ class Connection(ConnectionBase, CompatibilityMethods):
 
     def _forget_channel(self) -> None:
         self._channel, self._plain_session, self._refusal = None, None, "Cannot operate on a closed database."
+        self._functions = None
 
     def __del__(self) -> None:
         channel = self._channel
@@ -345,6 +349,8 @@ def connect(database: Location, *arguments: Any, **options: Any) -> Connection:
         a path, the data directory of a single node that runs in this process;
         ":memory:", a temporary database;
         the name of a database, if node is given.
+
+    With convert=True, a path that names an SQLite file is converted first. The original is kept as PATH.original.
 
     These options can also be part of the URL's query:
         user and password, or token: the login.

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from ._channel import Channel, Reader, statement_of
 from ._errors import ProgrammingError
+from ._iterators import may_read_ahead, references
 from ._native import CursorBase
+from ._row import Layout, layout_of
 from ._values import Converter, column_converter, column_name, convert
 
 if TYPE_CHECKING:
@@ -42,6 +44,7 @@ class Cursor(CursorBase):
     # The names and declared types.
     _columns: tuple[tuple[str, str], ...] = ()
     _description: Description | None = None
+    _layout: Layout | None = None
     _converters: list[tuple[int, Converter]] | None = None
     _rows = _NO_ROWS
     _reader: Reader | None = None
@@ -67,6 +70,10 @@ class Cursor(CursorBase):
             self._description = tuple((name, None, None, None, None, None, None) for name in names)
         return self._description
 
+    def _lay_out(self) -> Layout:
+        self._layout = layout_of(self.description)
+        return self._layout
+
     @property
     def rowcount(self) -> int:
         """The rows that the last INSERT, UPDATE, DELETE or REPLACE has changed, and -1 after other statements."""
@@ -84,7 +91,7 @@ class Cursor(CursorBase):
 
     def _reset(self) -> None:
         self._rows, self._reader, self._rowcount = _NO_ROWS, None, -1
-        self._columns, self._description, self._converters = (), None, None
+        self._columns, self._description, self._layout, self._converters = (), None, None, None
 
     def _start_reading(self) -> None:
         self._reader = Reader(self._connection._opened())
@@ -110,6 +117,7 @@ class Cursor(CursorBase):
                 else:
                     self._lastrowid = summary[0]
                     self._rowcount = summary[1] if statement.is_dml else -1
+                    channel.changes.count(self._rowcount)
             except BaseException as error:
                 connection._after_failure(error, was_in_transaction, statement.ends_transaction)
                 raise
@@ -119,7 +127,11 @@ class Cursor(CursorBase):
             self._converters = [(index, converter) for index, converter in enumerate(found) if converter]
 
     def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Self:
-        """Runs an INSERT, UPDATE, DELETE or REPLACE once for each item. In a transaction, the items are sent in batches."""
+        """Runs an INSERT, UPDATE, DELETE or REPLACE once for each item. In a transaction, a list is sent in batches."""
+        count = references(parameters)
+        return self._execute_many(sql, parameters, may_read_ahead(parameters, count))
+
+    def _execute_many(self, sql: str, parameters: Iterable[Parameters], reads_ahead: bool) -> Self:
         channel, connection = self._checked(), self._connection
         statement, items = statement_of(sql), iter(parameters)
         self._reset()
@@ -131,13 +143,14 @@ class Cursor(CursorBase):
                 self._refusal = "Recursive use of cursors not allowed."
                 if statement.is_dml or connection._autocommit is False:
                     connection._begin_implicitly()
-                changed = channel.run_many(statement, items)
+                changed = channel.run_many(statement, items, reads_ahead)
             except BaseException as error:
                 connection._after_failure(error, was_in_transaction)
                 raise
             finally:
                 self._refusal = None
         self._rowcount = changed if statement.is_dml else -1
+        channel.changes.count(self._rowcount)
         return self
 
     def executescript(self, sql_script: str, /) -> Self:
@@ -188,6 +201,12 @@ class Cursor(CursorBase):
             row = tuple(values)
         return row if self.row_factory is None else self.row_factory(self, row)
 
+    def _finish_all(self, rows: list[tuple[Any, ...]]) -> list[Any]:
+        if self._converters or self._connection.text_factory is not str:
+            return [self._finish(row) for row in rows]
+        factory = self.row_factory
+        return rows if factory is None else [factory(self, row) for row in rows]
+
     def _fetch(self, end: object) -> Any:
         """Returns the next row, or end."""
         self._checked()
@@ -205,7 +224,7 @@ class Cursor(CursorBase):
         rows = list(itertools.islice(self._rows, size))
         while len(rows) < size and self._refill():
             rows += itertools.islice(self._rows, size - len(rows))
-        return rows if self._is_plain() else [self._finish(row) for row in rows]
+        return self._finish_all(rows)
 
     def fetchall(self) -> list[Any]:
         """Returns the remaining rows."""
@@ -213,7 +232,7 @@ class Cursor(CursorBase):
         rows = list(self._rows)
         while self._refill():
             rows += self._rows
-        return rows if self._is_plain() else [self._finish(row) for row in rows]
+        return self._finish_all(rows)
 
     def close(self) -> None:
         """Discards the remaining rows, and stops their query."""

@@ -1,48 +1,55 @@
-"""The exceptions of the DB-API, and those for the outcomes that only a cluster has."""
+"""The exceptions of the DB-API, which derive from those of sqlite3, and those for the outcomes that only a cluster has."""
+
+from typing import TYPE_CHECKING
 
 from . import _codes as codes
 
+if TYPE_CHECKING:
+    import sqlite3 as standard
+else:
+    from ._standard import module as standard
 
-class Warning(Exception):
+
+class Warning(standard.Warning):
     """Required by the DB-API, and never raised."""
 
 
-class Error(Exception):
+class Error(standard.Error):
     """The base class of all errors."""
 
     sqlite_errorcode: int = codes.SQLITE_ERROR
     sqlite_errorname: str = "SQLITE_ERROR"
 
 
-class InterfaceError(Error):
+class InterfaceError(Error, standard.InterfaceError):
     """The client was used incorrectly."""
 
 
-class DatabaseError(Error):
+class DatabaseError(Error, standard.DatabaseError):
     """The base class of errors that concern the database."""
 
 
-class InternalError(DatabaseError):
+class InternalError(DatabaseError, standard.InternalError):
     """The node has found an inconsistency in itself."""
 
 
-class OperationalError(DatabaseError):
+class OperationalError(DatabaseError, standard.OperationalError):
     """The statement is invalid or could not run. It had no effect, but earlier statements of its call remain."""
 
 
-class ProgrammingError(DatabaseError):
+class ProgrammingError(DatabaseError, standard.ProgrammingError):
     """A call is invalid, for example because of its parameters."""
 
 
-class IntegrityError(DatabaseError):
+class IntegrityError(DatabaseError, standard.IntegrityError):
     """A constraint was violated."""
 
 
-class DataError(DatabaseError):
+class DataError(DatabaseError, standard.DataError):
     """A value is too large."""
 
 
-class NotSupportedError(DatabaseError):
+class NotSupportedError(DatabaseError, standard.NotSupportedError):
     """Ferrolite lacks this feature of the sqlite3 module."""
 
 

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, Protocol
 
 from . import _native
 from ._codes import SQLITE_TOOBIG
-from ._errors import OperationalError, create, function_failures
+from ._errors import NotSupportedError, OperationalError, create, function_failures
 from ._values import plain
 
 ANY_COUNT = -1
@@ -54,7 +54,7 @@ class Function(NamedTuple):
     deterministic: bool = False
 
     def _native(self) -> _native.Function:
-        return define({self.narg: self})
+        return define({self.narg: self}).native()
 
 
 class Aggregate(NamedTuple):
@@ -65,7 +65,7 @@ class Aggregate(NamedTuple):
     aggregate_class: Callable[[], Accumulator]
 
     def _native(self) -> _native.Function:
-        return define({self.n_arg: self})
+        return define({self.n_arg: self}).native()
 
 
 class _Overloads:
@@ -83,7 +83,7 @@ class _Overloads:
         return found
 
     def call(self, *arguments: Any) -> Any:
-        function = self.find(len(arguments)).func
+        function = (self._by_count.get(len(arguments)) or self.find(len(arguments))).func
         try:
             return _result(function(*arguments))
         except BaseException as error:
@@ -106,7 +106,7 @@ class _Overloads:
 
 def _result(value: Any) -> Any:
     try:
-        value = plain(value)
+        value = value if type(value) is int else plain(value)
     except TypeError:
         raise TypeError(f"a result of type '{type(value).__name__}' is not supported") from None
     if type(value) is int and not -(2**63) <= value < 2**63:
@@ -147,13 +147,59 @@ class _Group:
             raise self._failure("finalize", error) from None
 
 
-def define(by_count: Mapping[int, Function | Aggregate], is_local: bool = False) -> _native.Function:
-    """Combines the functions of one name and kind."""
+class Definition(NamedTuple):
+    """The functions of one name and kind, as the node calls them."""
+
+    name: str
+    arity: tuple[int, int | None]
+    is_deterministic: bool
+    is_aggregate: bool
+    callable: Callable[..., Any]
+
+    def native(self) -> _native.Function:
+        return _native.Function(*self)
+
+    def declared(self) -> str:
+        """Its word in PRAGMA ferrolite_functions."""
+        kind = "aggregate" if self.is_aggregate else "deterministic" if self.is_deterministic else "volatile"
+        least, most = self.arity
+        return f"{self.name.encode().hex()}:{least}:{'' if most is None else most}:{kind}"
+
+
+def define(by_count: Mapping[int, Function | Aggregate], is_local: bool = False) -> Definition:
     if min(by_count) < ANY_COUNT:
         raise ValueError("the number of arguments must be -1 or more")
     arity = (0, None) if ANY_COUNT in by_count else (min(by_count), max(by_count))
     first, overloads = next(iter(by_count.values())), _Overloads(by_count, is_local)
     if isinstance(first, Aggregate):
-        return _native.Function(first.name, arity, False, True, lambda: _Group(overloads))
+        return Definition(folded(first.name), arity, False, True, lambda: _Group(overloads))
     is_deterministic = all(isinstance(it, Function) and it.deterministic for it in by_count.values())
-    return _native.Function(first.name, arity, is_deterministic, False, overloads.call)
+    return Definition(folded(first.name), arity, is_deterministic, False, overloads.call)
+
+
+def folded(name: str) -> str:
+    """As in SQL, only ASCII letters match in another case."""
+    return str.encode(name).lower().decode()
+
+
+class ConnectionFunctions:
+    """The functions of one connection."""
+
+    def __init__(self) -> None:
+        self.by_name: dict[str, Definition] = {}
+        self._overloads: dict[str, dict[int, Function | Aggregate]] = {}
+
+    def set(self, name: str, count: int, function: Function | Aggregate | None) -> Definition | None:
+        """Returns the new definition of the name."""
+        name = folded(name)
+        overloads = {key: it for key, it in self._overloads.get(name, {}).items() if key != count}
+        if function is not None:
+            overloads[count] = function
+        if len({type(it) for it in overloads.values()}) > 1:
+            raise NotSupportedError(f"{name}() cannot be both a scalar and an aggregate function")
+        if overloads:
+            self.by_name[name] = define(overloads, is_local=True)
+        else:
+            self.by_name.pop(name, None)
+        self._overloads[name] = overloads
+        return self.by_name.get(name)

@@ -77,6 +77,7 @@ class Node:
         self._pid = os.getpid()
         self._owner: FileLock | None = None
         peers, join = None if peers is None else _addresses(peers), _addresses(join)
+        self._is_alone = address is None
         self._always_leads = peers is None and not join and bootstrap is not False
         if address is None and not self._always_leads:
             raise ValueError("a member of a cluster needs an address")
@@ -91,11 +92,17 @@ class Node:
             non_voter=non_voter,
             login=Access(user, password, token).login(),
             functions=[function._native() for function in functions],
+            relay=None,
             options=_arguments(options),
         )
+        _process.make_room(self.directory)
         try:
             if address is None:
+                from . import _relay
+
                 self._claim_directory()
+                _relay.remove_abandoned(self.directory)
+                settings = settings._replace(relay=_relay.Relay(self.directory))
                 settings.options.append(f"--listen={socket_address(self.directory)}")
             _process.prepare_for_node()
             self._native = _native.Node(settings)

@@ -23,11 +23,12 @@ class DirectoryInUseError(OperationalError):
 
 
 class FileLock:
-    """An advisory lock between processes, which a child of fork() does not keep."""
+    """An advisory lock of a file or directory between processes, which a child of fork() does not keep."""
 
     def __init__(self, path: str) -> None:
         self._path = path
-        self._descriptor: int | None = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+        flags = os.O_RDONLY if os.path.isdir(path) else os.O_RDWR | os.O_CREAT
+        self._descriptor: int | None = os.open(path, flags, 0o600)
         _locks.add(self)
 
     def _apply(self, operation: int) -> None:
@@ -36,6 +37,9 @@ class FileLock:
 
     def share(self) -> None:
         self._apply(fcntl.LOCK_SH)
+
+    def exclude(self) -> None:
+        self._apply(fcntl.LOCK_EX)
 
     def try_exclude(self) -> bool:
         try:
@@ -74,12 +78,16 @@ def advertised_address(directory: str) -> str:
 
 
 def socket_address(directory: str) -> str:
-    """Returns the address at which this process can bind or reach the socket."""
-    path = os.path.join(directory, _SOCKET)
+    """Returns the address at which this process can bind or reach the node's socket."""
+    return f"unix:{socket_path(directory, _SOCKET)}"
+
+
+def socket_path(directory: str, name: str) -> str:
+    path = os.path.join(directory, name)
     if len(os.fsencode(path)) > _MAX_SOCKET_BYTES or not path.isprintable():
         status = os.stat(directory)
         key = status.st_dev, status.st_ino
         if key not in _aliases:
             _aliases[key] = os.open(directory, os.O_RDONLY)
-        path = f"/proc/self/fd/{_aliases[key]}/{_SOCKET}"
-    return f"unix:{path}"
+        path = f"/proc/self/fd/{_aliases[key]}/{name}"
+    return path

@@ -6,7 +6,9 @@ import atexit
 import contextlib
 import os
 import stat
+import sys
 import threading
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from . import _native
@@ -24,10 +26,15 @@ class _State:
         self.lock = threading.Lock()
         self.nodes: list[Node] = []
         self.temporary_directories: list[str] = []
+        self.is_exiting = False
         self.logging: tuple[_native.Logs, threading.Thread] | None = None
 
 
 _current = _State(has_lost_nodes=False)
+# They stop the idle nodes that would be in the way of one in a directory.
+before_start: list[Callable[[str], None]] = []
+# They run at exit, before the nodes stop.
+before_exit: list[Callable[[], None]] = []
 
 
 def _state() -> _State:
@@ -35,6 +42,15 @@ def _state() -> _State:
     if _current.process != os.getpid():
         _current = _State(_current.has_lost_nodes or bool(_current.nodes))
     return _current
+
+
+def make_room(directory: str) -> None:
+    for step in before_start:
+        step(directory)
+
+
+def is_exiting() -> bool:
+    return _state().is_exiting
 
 
 def prepare_for_node() -> None:
@@ -53,7 +69,23 @@ def prepare_for_node() -> None:
             thread = threading.Thread(target=_forward, args=(logs,), name="ferrolite-log", daemon=True)
             thread.start()
             state.logging = logs, thread
+            _stop_with_worker()
         state.logging[0].set_debug(logging.getLogger("ferrolite").isEnabledFor(logging.DEBUG))
+
+
+def _stop_with_worker() -> None:
+    """A worker of multiprocessing ends without the handlers of atexit, but runs the finalizers of that module."""
+
+    def stop() -> None:
+        # The worker would wait for its other threads only afterwards.
+        getattr(threading, "_shutdown", lambda: None)()
+        _stop()
+
+    if "multiprocessing" in sys.modules:
+        import multiprocessing.util
+
+        if multiprocessing.parent_process() is not None:
+            multiprocessing.util.Finalize(None, stop, exitpriority=-sys.maxsize)
 
 
 def _forward(logs: _native.Logs) -> None:
@@ -99,6 +131,9 @@ def temporary_directory() -> str:
 @atexit.register
 def _stop() -> None:
     state = _state()
+    state.is_exiting = True
+    for step in before_exit:
+        step()
     with contextlib.ExitStack() as steps:
         if state.logging is not None:
             logs, thread = state.logging

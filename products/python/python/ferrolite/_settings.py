@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
     from ._native import Function
@@ -26,6 +27,8 @@ class ClientSettings(NamedTuple):
     tls_identity: tuple[File, File] | None
     failover_timeout: float
     setup: str
+    # Called when no server listens.
+    take_over: Callable[[], object] | None = None
 
 
 class NodeSettings(NamedTuple):
@@ -39,6 +42,7 @@ class NodeSettings(NamedTuple):
     non_voter: bool
     login: tuple[str, str] | None
     functions: list[Function]
+    relay: Callable[..., Any] | None
     options: list[str]
 
 

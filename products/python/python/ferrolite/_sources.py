@@ -2,37 +2,37 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
-import time
-from collections.abc import Callable
-from typing import TypeVar
+import weakref
+from typing import TYPE_CHECKING
 
-from . import _local, _native
-from ._errors import UnavailableError, cannot_open
+from . import _install, _local, _native, _process
+from ._errors import Error, cannot_open
+from ._functions import ConnectionFunctions
 from ._node import Node
 from ._settings import DEFAULT_DATABASE, Access, ClientSettings, Location, is_url, parse_url
 
-_T = TypeVar("_T")
+if TYPE_CHECKING:
+    from ._relay import Listener
 
-# How long a guest tries the owner's socket before it tries to become the owner.
-_GUEST_TIMEOUT = 0.25
 _MAX_MILLISECONDS = 2**31 - 1
 
 
 class Source:
     """A client of one database, and what it keeps running."""
 
-    # Set if the statements run in this process for certain.
+    # Set if the statements run in this process, at least until another node joins.
     functions: _native.Functions | None = None
     is_temporary = False
-    # Whether another process runs the node, which this one may have to take over.
-    is_guest = False
 
     def __init__(self, settings: ClientSettings, node: Node | None = None) -> None:
         self.database = settings.database
         self.failover_timeout = settings.failover_timeout
         # An application that refers only to the connection still needs its node.
         self._node = node
+        # Whether a statement may reach its node through a socket, so that functions must be declared.
+        self.is_reached_by_socket = node is None or not node._is_alone
         if node is None:
             self.client = _native.Client(settings)
         else:
@@ -40,21 +40,13 @@ class Source:
             self.functions = functions if node._always_leads else None
 
     def session(self) -> _native.Session:
-        return self.call(self.client.session)
+        return self.client.session()
 
-    def call(self, action: Callable[[], _T]) -> _T:
-        """Runs an action that has no effect if it raises UnavailableError."""
-        try:
-            return action()
-        except UnavailableError as error:
-            return self.retry(error, action)
-
-    def retry(self, error: UnavailableError, action: Callable[[], _T]) -> _T:
-        """Repeats an action if the source can replace its node."""
-        raise error
-
-    def reach(self, action: Callable[[], object]) -> None:
-        """Runs an action if the source may have to replace its node first."""
+    def declaration(self, functions: ConnectionFunctions) -> str:
+        """Returns the statement that tells the node about functions in this process."""
+        # The node has Django's functions, with the same meaning.
+        declared = [it for it in functions.by_name.values() if not it.name.startswith("django_")]
+        return _declaration("embedded" if self.functions else "remote", [it.declared() for it in declared])
 
     def keep_running(self) -> None:
         """Keeps a node that the source has started until the process exits."""
@@ -63,44 +55,62 @@ class Source:
         """Ends the use of the source. A finalizer must not wait."""
 
 
+def _declaration(location: str, words: list[str]) -> str:
+    return f"PRAGMA ferrolite_functions = '{' '.join([location, *words])}'"
+
+
 class _DirectorySource(Source):
     def __init__(self, settings: ClientSettings, directory: _local.Directory) -> None:
         self._directory = directory
-        self.failover_timeout = settings.failover_timeout
+        self._listener: Listener | None = None
         try:
-            self.call(lambda: self._open(settings))
+            node = directory.node()
+            if node is None:
+                settings = settings._replace(servers=[directory.socket()], take_over=directory.node)
+            super().__init__(settings, node)
         except BaseException:
             self.release(may_wait=True)
             raise
 
-    def _open(self, settings: ClientSettings) -> None:
-        node = self._directory.node()
-        if node is not None:
-            super().__init__(settings, node)
-            return
-        super().__init__(settings._replace(servers=[self._directory.socket()], failover_timeout=_GUEST_TIMEOUT))
-        self.failover_timeout, self.is_guest = settings.failover_timeout, True
+    def session(self) -> _native.Session:
+        session = super().session()
+        self._directory.note_connected()
+        if self.is_reached_by_socket:
+            _guest_sessions[self] = session
+        return session
 
-    def retry(self, error: UnavailableError, action: Callable[[], _T]) -> _T:
-        deadline = time.monotonic() + self.failover_timeout
-        while time.monotonic() < deadline:
-            self._directory.node()
-            try:
-                return action()
-            except UnavailableError as next_error:
-                error = next_error
-            time.sleep(0.01)
-        raise error
+    def declaration(self, functions: ConnectionFunctions) -> str:
+        from ._relay import Listener
 
-    def reach(self, action: Callable[[], object]) -> None:
-        if self.is_guest:
-            self.call(action)
+        if self.functions is not None:
+            return super().declaration(functions)
+        self._listener = self._listener or Listener(self._directory.path, functions)
+        return _declaration(self._listener.name, [it.declared() for it in functions.by_name.values()])
 
     def keep_running(self) -> None:
         self._directory.keeps_running = True
 
+    def stop_listening(self) -> None:
+        if self._listener is not None:
+            self._listener.close()
+
     def release(self, may_wait: bool) -> None:
+        self.stop_listening()
         self._directory.release(may_wait)
+
+
+_guest_sessions: weakref.WeakKeyDictionary[_DirectorySource, _native.Session] = weakref.WeakKeyDictionary()
+
+
+def _close_guest_sessions() -> None:
+    """A node that this process has taken over would wait for the transactions of its own connections."""
+    for source, session in list(_guest_sessions.items()):
+        source.stop_listening()
+        with contextlib.suppress(Error):
+            session.close()
+
+
+_process.before_exit.append(_close_guest_sessions)
 
 
 class _TemporarySource(Source):
@@ -109,13 +119,17 @@ class _TemporarySource(Source):
     def __init__(self, access: Access, setup: str, shared_name: str | None) -> None:
         self._temporary = _local.Temporary.open(shared_name)
         super().__init__(access.settings(self._temporary.database, [], setup), self._temporary.node)
+        if self._temporary.next_database is not None:
+            self.client.open_ahead(self._temporary.next_database)
 
     def release(self, may_wait: bool) -> None:
         if self._temporary.release():
             self.client.discard_database()
 
 
-def open_source(location: Location, is_uri: bool, node: Node | None, timeout: float, access: Access) -> Source:
+def open_source(
+    location: Location, is_uri: bool, node: Node | None, timeout: float, access: Access, converts: bool
+) -> Source:
     name = os.fsdecode(location)
     if "\0" in name:
         raise ValueError("embedded null byte")
@@ -123,8 +137,7 @@ def open_source(location: Location, is_uri: bool, node: Node | None, timeout: fl
     milliseconds = int(min(max(timeout * 1000, 0), _MAX_MILLISECONDS))
     setup = f"PRAGMA foreign_keys = OFF; PRAGMA busy_timeout = {milliseconds}"
     if is_url(name):
-        database, servers, access = parse_url(name, access)
-        return Source(access.settings(database, [] if node else servers, setup), node)
+        return _open_url(name, access, setup, node)
     if node is not None:
         return Source(access.settings(name, [], setup), node)
     if "://" in name and not name.startswith("file:"):
@@ -135,13 +148,23 @@ def open_source(location: Location, is_uri: bool, node: Node | None, timeout: fl
     mode = query.get("mode", "rwc")
     if mode not in ("ro", "rw", "rwc", "memory"):
         raise cannot_open(f"no such access mode: {mode}")
-    if name in ("", ":memory:") or mode == "memory":
-        return _TemporarySource(access, setup, name if query.get("cache") == "shared" else None)
-    settings = access.settings(DEFAULT_DATABASE, [], setup)
-    source = _DirectorySource(settings, _local.Directory.open(name, may_create=mode == "rwc"))
+    is_memdb = query.get("vfs") == "memdb"
+    if name in ("", ":memory:") or mode == "memory" or is_memdb:
+        is_shared = query.get("cache") == "shared" or (is_memdb and name.startswith("/"))
+        return _TemporarySource(access, setup, name if is_shared else None)
+    if (url := _install.url_for(name)) is not None:
+        source = _open_url(url, access, setup, None)
+    else:
+        settings = access.settings(DEFAULT_DATABASE, [], setup)
+        source = _DirectorySource(settings, _local.Directory.open(name, mode == "rwc", converts))
     if mode == "ro" or query.get("immutable") == "1":
         source.client = source.client.read_only()
     return source
+
+
+def _open_url(url: str, access: Access, setup: str, node: Node | None) -> Source:
+    database, servers, access = parse_url(url, access)
+    return Source(access.settings(database, [] if node else servers, setup), node)
 
 
 def _parse_file_uri(uri: str) -> tuple[str, dict[str, str]]:

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from ._constants import PARSE_COLNAMES, PARSE_DECLTYPES
 from ._errors import ProgrammingError
 from ._native import Statement
+from ._standard import module as standard
 
 _T = TypeVar("_T")
 Converter = Callable[[bytes], Any]
@@ -19,14 +20,36 @@ _PLAIN = frozenset({type(None), int, float, str, bytes})
 _MISSING: Any = object()
 
 
-class PrepareProtocol:
-    """The protocol that an object's __conform__ method receives."""
+# The protocol that an object's __conform__ method receives.
+PrepareProtocol: type = standard.PrepareProtocol
 
 
 adapters: dict[tuple[type, type], Callable[[Any], Any]] = {}
 converters: dict[str, Converter] = {}
 # The classes among _PLAIN that have an adapter. While there is one, the native module cannot bind values directly.
 adapted_plain_types: set[type] = set()
+sqlite3_adapters: dict[tuple[type, type], Callable[[Any], Any]] = standard.adapters
+# Its keys that adapts_plain_types() has examined.
+seen_adapters: set[tuple[type, type]] = set()
+
+
+def adapts_plain_types() -> bool:
+    if len(sqlite3_adapters) > len(seen_adapters):
+        seen_adapters.update(list(sqlite3_adapters))
+        adapted_plain_types.update(_PLAIN.intersection(key[0] for key in list(seen_adapters)))
+    return bool(adapted_plain_types)
+
+
+def _registered(own: Any, of_sqlite3: Any) -> Any:
+    """Chooses between the adapters or converters of the two modules. The application's precede the defaults."""
+    is_own_default = own is None or getattr(own, "__module__", None) == __name__
+    is_default = of_sqlite3 is None or getattr(of_sqlite3, "__module__", None) == "sqlite3.dbapi2"
+    return of_sqlite3 if is_own_default and not is_default else own
+
+
+def _converter(name: str) -> Converter | None:
+    converter: Converter | None = _registered(converters.get(name.upper()), standard.converters.get(name.upper()))
+    return converter
 
 
 def register_adapter(type: type[_T], adapter: Callable[[_T], Any], /) -> None:
@@ -43,7 +66,7 @@ def register_converter(typename: str, converter: Converter, /) -> None:
 
 def adapt(obj: Any, proto: Any = PrepareProtocol, alt: Any = _MISSING, /) -> Any:
     """Adapts an object by its registered adapter, the protocol's __adapt__ or its own __conform__."""
-    adapter = adapters.get((type(obj), proto))
+    adapter = _registered(adapters.get((type(obj), proto)), sqlite3_adapters.get((type(obj), proto)))
     if adapter is not None:
         return adapter(obj)
     for owner, name, argument in ((proto, "__adapt__", obj), (obj, "__conform__", proto)):
@@ -147,9 +170,9 @@ def column_converter(name: str, declared_type: str, detect_types: int) -> Conver
     if detect_types & PARSE_COLNAMES:
         before, bracket, _ = name.partition("]")
         if bracket and "[" in before:
-            converter = converters.get(before.rpartition("[")[2].upper())
+            converter = _converter(before.rpartition("[")[2])
     if converter is None and detect_types & PARSE_DECLTYPES and declared_type:
-        converter = converters.get(declared_type.partition(" ")[0].partition("(")[0].upper())
+        converter = _converter(declared_type.partition(" ")[0].partition("(")[0])
     return converter
 
 

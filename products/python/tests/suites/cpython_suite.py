@@ -19,12 +19,10 @@ def remove(path):
 
 module, *parts = sys.argv[1:]
 if module == "ferrolite":
-    # iterdump() uses this module of the standard library.
-    importlib.import_module("sqlite3.dump")
-    import ferrolite.dbapi2
+    import ferrolite
 
     unlink, os_helper.unlink = os_helper.unlink, remove
-    sys.modules["sqlite3"], sys.modules["sqlite3.dbapi2"] = ferrolite, ferrolite.dbapi2
+    ferrolite.install()
 
 package = importlib.import_module("test.test_sqlite3")
 # test_cli is about the standard library's shell.

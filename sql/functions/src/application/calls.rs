@@ -20,7 +20,7 @@ use crate::wrong_count;
 pub(super) fn check_count(function: &Function, arguments: usize) -> Result {
     match function.0.arity.contains(&arguments) {
         true => Ok(()),
-        false => Err(wrong_count(&function.0.name)),
+        false => Err(wrong_count(function.name())),
     }
 }
 
@@ -33,7 +33,7 @@ fn guarded<T>(
     if function.may_block() {
         budget::check_cancelled()?;
     }
-    let name = &function.0.name;
+    let name = function.name();
     let message = match catch_unwind(AssertUnwindSafe(call)) {
         Ok(Ok(result)) => return Ok(result),
         Ok(Err(message)) => format!("{name}(): {message}"),
@@ -56,7 +56,7 @@ fn admitted(result: OwnedValue) -> IOResultOr<Value> {
 }
 
 fn misuse(function: &Function) -> LimboError {
-    LimboError::ParseError(format!("misuse of function {}()", function.0.name))
+    LimboError::ParseError(format!("misuse of function {}()", function.name()))
 }
 
 /// A function as the engine calls it.
@@ -135,7 +135,7 @@ impl Aggregate for Group {
             }
             // The engine may have passed the wrong registers.
             _ => {
-                let name = &function.0.name;
+                let name = function.name();
                 let message = format!("{name}() with several arguments is not supported here");
                 return Err(LimboError::ParseError(message).into());
             }

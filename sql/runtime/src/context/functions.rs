@@ -66,6 +66,8 @@ pub struct Definition {
     pub body: Body,
     /// Whether only one session has the function, so that the engine does not know it.
     pub is_of_session: bool,
+    /// The name by which the client calls it, if that has another meaning for the engine. `name` is then generated.
+    pub replaces: Option<String>,
 }
 
 /// An application-defined function. An error or a panic in it fails only the statement that has called it.
@@ -100,17 +102,29 @@ impl Function {
             kind,
             body,
             is_of_session: false,
+            replaces: None,
         }))
     }
 
     /// Marks a function that has just been defined as one that only a session has.
     #[doc(hidden)]
     #[must_use]
-    pub fn of_session(mut self) -> Self {
+    pub fn of_session(mut self, is_name_taken: bool) -> Self {
         if let Some(definition) = Arc::get_mut(&mut self.0) {
             definition.is_of_session = true;
+            if is_name_taken {
+                let digits = definition.name.bytes().map(|it| format!("{it:02x}"));
+                let generated = format!("ferrolite_own_{}", digits.collect::<String>());
+                definition.replaces = Some(std::mem::replace(&mut definition.name, generated));
+            }
         }
         self
+    }
+
+    /// The name by which clients call it, in lower case.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.0.replaces.as_ref().unwrap_or(&self.0.name)
     }
 
     #[doc(hidden)]

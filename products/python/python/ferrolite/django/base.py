@@ -58,7 +58,8 @@ class Cursor(ferrolite.Cursor):
     def executemany(self, sql: str, parameters: Iterable[Any], /) -> Cursor:
         rest = iter(parameters)
         first = list(itertools.islice(rest, 1))
-        return super().executemany(_translate(sql, first[0] if first else ()), itertools.chain(first, rest))
+        items = parameters if isinstance(parameters, (list, tuple)) else itertools.chain(first, rest)
+        return super().executemany(_translate(sql, first[0] if first else ()), items)
 
 
 class _ErrorWrapper(DatabaseErrorWrapper):

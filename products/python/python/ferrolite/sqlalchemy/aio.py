@@ -66,6 +66,8 @@ class AsyncDialect(Dialect):
 
     @classmethod
     def import_dbapi(cls) -> Any:
+        if "__init__" not in vars(adapters.AsyncAdapt_dbapi_module):
+            raise ImportError("ferrolite+aio requires SQLAlchemy 2.1 or later")
         return _Module(ferrolite.aio, dbapi_module=ferrolite)
 
     @classmethod

@@ -17,7 +17,7 @@ use ferrolite_sql_runtime::guard;
 use ferrolite_sql_text::dump;
 use ferrolite_sql_text::lexer::Scanner;
 
-use super::{Session, Statement};
+use crate::session::{Session, Statement};
 
 impl Session {
     /// Returns the CREATE VIRTUAL TABLE that `sql` registers, if the session allows that.
