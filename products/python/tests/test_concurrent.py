@@ -7,7 +7,7 @@ import sqlite3
 import threading
 
 import pytest
-from support import program, run, until
+from support import one, program, run, until
 
 import ferrolite
 
@@ -122,3 +122,22 @@ def test_the_feed_and_the_backup_see_ordinary_transactions(tmp_path):
     run(program("restore", tmp_path / "backup", "--database", "app", tmp_path / "restored.db"))
     with contextlib.closing(sqlite3.connect(tmp_path / "restored.db")) as restored:
         assert restored.execute("SELECT * FROM t ORDER BY a DESC, id").fetchall() == rows
+
+
+def test_the_setting_and_a_connections_functions_apply_after_a_reconnection(proxy):
+    with contextlib.closing(ferrolite.connect(proxy.url)) as db:
+        db.execute("PRAGMA ferrolite_concurrent = immediate")
+        db.create_function("lower", 1, str.lower)
+        db.execute("SELECT 1")
+        proxy.disconnect()
+        assert one(db, "PRAGMA ferrolite_concurrent") == "immediate"
+        db.execute("BEGIN CONCURRENT")
+        with pytest.raises(ferrolite.OperationalError, match="every node"):
+            db.execute("SELECT lower('É')")
+
+
+def test_a_concurrent_transaction_calls_its_connections_functions(db):
+    db.execute("CREATE TABLE t(a)")
+    db.create_function("lower", 1, str.lower, deterministic=True)
+    db.transact(lambda it: it.execute("INSERT INTO t VALUES (lower('É'))"), concurrent=True)
+    assert one(db, "SELECT * FROM t") == "é"

@@ -1,7 +1,7 @@
 """Turns an SQLite file into a data directory of the same name.
 
 The directory is built under another name. Renaming the file is the commit: before that, the file is untouched and a conversion
-starts again, and after it, whoever opens the path completes the remaining renames. The caller holds the lock of the parent directory.
+starts again, and after it, whoever opens the path completes the remaining renames.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from collections.abc import Iterator
 
 from ._errors import cannot_open
 from ._node import Node
+from ._ownership import FileLock
 
 _BUILDING, _CONVERTED, _ORIGINAL = ".ferrolite-converting", ".ferrolite-converted", ".original"
 # Names the place of the original, in the new directory.
@@ -22,6 +23,18 @@ _NOTE = "original"
 _COMPANIONS = ("-wal", "-journal", "-shm")
 # The bytes that SQLite's connections lock.
 _LOCKED_BYTES = 1 << 30, 512
+# Some builds of Python lack this constant of Linux.
+_F_OFD_SETLK = 37
+
+
+@contextlib.contextmanager
+def excluding_others(path: str) -> Iterator[None]:
+    """Waits for a conversion of the path in another process, and completes one that was interrupted."""
+    with contextlib.ExitStack() as stack:
+        if os.path.isfile(path) or os.path.isdir(path + _CONVERTED):
+            stack.enter_context(contextlib.closing(FileLock(os.path.dirname(path)))).exclude()
+            _complete(path)
+        yield
 
 
 @contextlib.contextmanager
@@ -29,7 +42,7 @@ def _without_other_users(path: str) -> Iterator[None]:
     """This kind of lock also conflicts with the connections of this process, and outlasts other descriptors."""
     with open(path, "r+b") as file:
         try:
-            fcntl.fcntl(file, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, *_LOCKED_BYTES, 0))
+            fcntl.fcntl(file, _F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, *_LOCKED_BYTES, 0))
         except (BlockingIOError, PermissionError):
             raise cannot_open(f"{path} is in use; close its SQLite connections before converting it") from None
         yield
@@ -66,7 +79,7 @@ def convert(path: str) -> None:
             raise
         _rename(building, path + _CONVERTED)
         _rename(path, _original(path))
-        complete(path)
+        _complete(path)
     for text in notes:
         logging.getLogger("ferrolite").warning("converted %s: %s", path, text)
 
@@ -76,7 +89,7 @@ def _original(path: str) -> str:
         return path + note.read()
 
 
-def complete(path: str) -> None:
+def _complete(path: str) -> None:
     """Finishes a conversion that has moved the file away."""
     if os.path.lexists(path) or not os.path.isdir(path + _CONVERTED):
         return

@@ -109,7 +109,9 @@ class Directory:
             directory.connections.append(None)
             if state.sweeper is None:
                 state.sweeper = threading.Thread(target=state.sweep, name="ferrolite-idle", daemon=True)
-                state.sweeper.start()
+                # An interpreter that is exiting may refuse, and stops all nodes anyway.
+                with contextlib.suppress(RuntimeError):
+                    state.sweeper.start()
             return directory
 
     def node(self) -> Node | None:
@@ -192,21 +194,14 @@ def _make_room(path: str) -> None:
 
 def _prepare(path: str, may_create: bool, converts: bool) -> None:
     """Creates the directory, and refuses a path that holds something else."""
-    if not os.path.isdir(path):
-        if not os.path.isdir(os.path.dirname(path)):
-            os.listdir(path)
-        with contextlib.ExitStack() as stack:
-            # Without permission to read the parent, no conversion can run there either.
-            with contextlib.suppress(PermissionError):
-                stack.enter_context(contextlib.closing(FileLock(os.path.dirname(path)))).exclude()
-            _create(path, may_create, converts)
+    with _conversion.excluding_others(path):
+        _create(path, may_create, converts)
     names = set(os.listdir(path)) - {"lost+found"}
     if (names or not may_create) and names.isdisjoint({"LOCK", OWNER_LOCK, _GUEST_LOCK}):
         raise cannot_open(f"{path} is a directory that holds no Ferrolite database")
 
 
 def _create(path: str, may_create: bool, converts: bool) -> None:
-    _conversion.complete(path)
     if os.path.isfile(path):
         if os.path.getsize(path) == 0 and may_create:
             os.unlink(path)
