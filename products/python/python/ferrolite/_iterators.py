@@ -8,7 +8,7 @@ import gc
 import itertools
 import sys
 from collections.abc import Collection, Iterable, Iterator
-from types import CellType, GeneratorType
+from types import CellType, FrameType, GeneratorType
 
 _SAMPLES: tuple[Iterable[object], ...] = ([], (), range(0), {0}, {0: 0}, {0: 0}.values(), {0: 0}.items())
 _OF_CONTAINERS = {type(iter(it)) for it in _SAMPLES}
@@ -56,6 +56,6 @@ def _sources(holder: object) -> list[object]:
     for it in gc.get_referents(holder):
         if isinstance(it, Iterator):
             found.append(it)
-        elif isinstance(it, CellType) or (type(it) is tuple and not isinstance(holder, CellType)):
+        elif isinstance(it, (CellType, FrameType)) or (type(it) is tuple and not isinstance(holder, CellType)):
             found += _sources(it)
     return found
