@@ -72,6 +72,10 @@ pub(crate) fn correlate(
     }
     let name = |table: &SelectTable| properties::called(table).map(|name| name.as_str().to_owned());
     let mut left: Vec<String> = name(&from.select).into_iter().collect();
+    let tables = properties::tables(from);
+    let selective: Vec<String> = tables
+        .filter_map(|(table, _)| name(table).filter(|_| !has_composite_groups(table)))
+        .collect();
     for join in &mut from.joins {
         let called = name(&join.table);
         if let (
@@ -85,7 +89,11 @@ pub(crate) fn correlate(
         ) = (&mut *join.table, &join.constraint, &called)
             && properties::is_left(join.operator)
             && match known {
-                Some(known) => leaves_few(known, &left, push.schema)?,
+                Some(known) => {
+                    let mut tables = left.clone();
+                    tables.retain(|it| selective.contains(it));
+                    leaves_few(known, &tables, push.schema)?
+                }
                 None => is_of_tables(select, push.schema)?,
             }
         {
@@ -181,6 +189,16 @@ fn push_through(
 fn is_about_left(condition: &Expr, left: &[String]) -> bool {
     let is_it = |side: &Expr| matches!(side, Expr::Qualified(table, _) if left.iter().any(|left| left == table.as_str()));
     properties::sides(condition).is_some_and(|(one, other)| is_it(one) || is_it(other))
+}
+
+/// Whether a subquery groups by several columns. One value of one of them, such as a year, may leave many rows.
+fn has_composite_groups(table: &mut SelectTable) -> bool {
+    let SelectTable::Select { select, .. } = table else {
+        return false;
+    };
+    properties::members(select).any(
+        |one| matches!(one, OneSelect::Select { group_by: Some(groups), .. } if groups.exprs.len() > 1),
+    )
 }
 
 /// Whether a known condition leaves few rows of these tables, because it fixes the value of a column.
