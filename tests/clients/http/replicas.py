@@ -220,6 +220,18 @@ def the_journal_is_bounded():
     compare("churn", [current])
 
 
+def concurrent_transactions_arrive_whole():
+    create("overlap")
+    replicas = [Replica(kind, url_of(STANDBY, "overlap")) for kind in CLIENTS]
+    batons = [NODES.hrana(STANDBY, "overlap", "BEGIN CONCURRENT") for _ in range(3)]
+    insert = "INSERT INTO t(n, data) SELECT value, randomblob(900) FROM generate_series(1, 50)"
+    batons = [NODES.hrana(STANDBY, "overlap", insert, baton) for baton in batons]
+    for committed, baton in enumerate(reversed(batons), 1):
+        NODES.hrana(STANDBY, "overlap", "COMMIT", baton)
+        compare("overlap", replicas)
+        assert all(it.run("SELECT count(*) FROM t") == [[50 * committed]] for it in replicas)
+
+
 def another_history_is_an_error():
     def drop():
         subprocess.run([os.environ["SERVER_PROGRAM"], "drop", "--servers", NODES.addresses[STANDBY], "--yes", "again"], check=True,
@@ -249,7 +261,7 @@ with contextlib.ExitStack() as CLEANUP:
     WORK = Path(CLEANUP.enter_context(tempfile.TemporaryDirectory()))
     NODES = CLEANUP.enter_context(FixedRoles())
     for check in (a_new_database_and_own_writes_through_each_node, random_writes_and_faults, syncs_end_and_are_current_under_constant_writes,
-                  only_changes_are_transferred, another_history_is_an_error, the_journal_is_bounded):
+                  only_changes_are_transferred, concurrent_transactions_arrive_whole, another_history_is_an_error, the_journal_is_bounded):
         try:
             check()
             print(f"ok - embedded replicas: {check.__name__.replace('_', ' ')}", flush=True)

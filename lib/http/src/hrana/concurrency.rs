@@ -2,6 +2,9 @@
 //!
 //! libSQL's clients accept no query parameter of a server's own. The option becomes a header, which a leader of an earlier release ignores.
 
+use std::sync::Arc;
+
+use ferrolite_sql_text::statements;
 use ferrolite_sql_text::transaction::Concurrency;
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request};
@@ -37,4 +40,43 @@ fn split(path: &str, is_socket: bool) -> Option<(String, Result<Concurrency, Str
 pub(super) fn of(headers: &HeaderMap) -> Concurrency {
     let value = headers.get(HEADER).and_then(|it| it.to_str().ok());
     value.and_then(Concurrency::parse).unwrap_or_default()
+}
+
+/// Replaces each BEGIN that the setting converts. Some clients send theirs as a script.
+pub(super) fn convert(setting: Concurrency, sql: Arc<str>) -> Arc<str> {
+    if setting == Concurrency::Off || !statements(&sql).any(|it| setting.converts(it).is_some()) {
+        return sql;
+    }
+    let parts = statements(&sql).flat_map(|statement| match setting.converts(statement) {
+        Some((begin, _)) => [begin, if statement.ends_with(';') { ";" } else { "" }],
+        None => [statement, ""],
+    });
+    parts.collect::<String>().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_keeps_all_but_its_begin() {
+        let converted = |setting, sql: &str| convert(setting, sql.into()).to_string();
+        let trigger = "CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 'BEGIN;'; END;";
+        assert_eq!(
+            converted(
+                Concurrency::Immediate,
+                &format!("{trigger}begin immediate;SELECT 1")
+            ),
+            format!("{trigger}BEGIN CONCURRENT;SELECT 1")
+        );
+        assert_eq!(
+            converted(Concurrency::Immediate, "BEGIN immediate"),
+            "BEGIN CONCURRENT"
+        );
+        assert_eq!(
+            converted(Concurrency::Deferred, "BEGIN immediate"),
+            "BEGIN immediate"
+        );
+        assert_eq!(converted(Concurrency::Off, "BEGIN"), "BEGIN");
+    }
 }

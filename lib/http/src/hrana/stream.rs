@@ -15,7 +15,7 @@ use super::error::{RequestError, StreamError};
 use super::model::{Batch, Request, Sql, Stmt, Text};
 use super::result::{self, Layout, ResultWriter};
 use super::validation::{MAX_STORED_SQL, MAX_STORED_SQL_BYTES, Validator};
-use super::{batch, retraction};
+use super::{batch, concurrency, retraction};
 use crate::access::AccessLevel;
 use crate::body::Output;
 use crate::execution::control;
@@ -164,12 +164,7 @@ impl<S: Session> Stream<S> {
         stmt: &Stmt,
         rows: &mut impl Rows,
     ) -> Result<ExecSummary, RequestError> {
-        let mut sql = self.sql(&stmt.text)?;
-        if let Some((begin, _)) = self.concurrency.converts(&sql)
-            && statements(&sql).count() == 1
-        {
-            sql = begin.into();
-        }
+        let sql = concurrency::convert(self.concurrency, self.sql(&stmt.text)?);
         let arguments = &stmt.arguments;
         if !arguments.positional.is_empty() && !arguments.named.is_empty() {
             let message = "cannot combine positional and named arguments";
@@ -271,7 +266,7 @@ impl<S: Session> Stream<S> {
 
     /// Runs all statements of a script, stopping at the first failure.
     async fn sequence(&mut self, text: &Text) -> Result<(), RequestError> {
-        let sql = self.sql(text)?;
+        let sql = concurrency::convert(self.concurrency, self.sql(text)?);
         if statements(&sql).next().is_none() {
             return Ok(());
         }

@@ -75,7 +75,8 @@ impl ClientSession {
                 engine: None,
                 is_current: false,
                 must_lock,
-                may_defer: !has_starved && begin == Some(BEGIN_CONCURRENT_OR_DEFERRED),
+                may_defer: !has_starved
+                    && begin.is_some_and(|it| it.starts_with(BEGIN_CONCURRENT_OR_DEFERRED)),
             }));
         } else if (self.concurrency.is_open() || self.concurrency.turn.is_some())
             && (!self.sql.in_transaction() || self.sql.is_aborted())

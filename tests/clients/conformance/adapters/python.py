@@ -260,6 +260,12 @@ class DqliteClient(Blocks):
         finally:
             self.task.run(block.__aexit__(*sys.exc_info()))
 
+    def rollback(self):
+        super().rollback()
+        # The client does not roll back after a failed COMMIT.
+        if self.db.in_transaction:
+            self.step("ROLLBACK")
+
     def close(self):
         self.task.finish(self.db.close())
 
