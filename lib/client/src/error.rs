@@ -209,7 +209,7 @@ pub enum Error {
     /// The caller's reader or writer failed during an import or export.
     #[error("local I/O failed: {0}")]
     LocalIo(#[source] io::Error),
-    /// A call of several statements has failed for a transient reason after some of them had committed. It must not be repeated as a whole.
+    /// A call of several statements has failed after some of them had committed, for a reason other than its SQL. It must not be repeated as a whole.
     #[error(
         "the call was partly applied: {committed} of its statements or transactions had committed before: {reason}"
     )]

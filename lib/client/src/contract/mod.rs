@@ -135,6 +135,15 @@ pub fn is_aborted(error: &Error) -> bool {
     )
 }
 
+/// Whether SQLite reports such an error too, so that callers know that it concerns only one statement of a script.
+fn is_fault_of_statement(error: &Error) -> bool {
+    match error {
+        Error::Server { .. } => !error.is_retryable() && !error.is_outcome_unknown(),
+        Error::Parameter { .. } | Error::Encode(_) | Error::Misuse(_) => true,
+        _ => false,
+    }
+}
+
 impl Contract {
     /// The contract of a connection without a transaction.
     #[must_use]
@@ -419,12 +428,10 @@ impl Contract {
     /// Adapts the error of a call that began at this number of [`commits`](Self::commits).
     pub(crate) fn error_of_call(&self, commits_before: u64, error: Error) -> Error {
         match self.commits.saturating_sub(commits_before) {
-            committed @ 1.. if error.is_retryable() || error.is_outcome_unknown() => {
-                Error::PartlyApplied {
-                    committed,
-                    reason: Box::new(error),
-                }
-            }
+            committed @ 1.. if !is_fault_of_statement(&error) => Error::PartlyApplied {
+                committed,
+                reason: Box::new(error),
+            },
             _ => error,
         }
     }

@@ -108,10 +108,6 @@ impl World {
             self.end_on_server(text != "ROLLBACK");
         }
         let server = TransactionState::known(self.server_has_transaction);
-        let refusal = |code| Error::Server {
-            code,
-            message: String::new(),
-        };
         let error = match fault {
             Fault::None if is_valid => {
                 self.contract.succeeded(sql, server);
@@ -211,4 +207,48 @@ fn the_promises_hold_in_every_state() {
         println!("{owner:?} with {callers}: {} states", seen.len());
         assert!(seen.len() > 10);
     }
+}
+
+fn refusal(code: ErrorCode) -> Error {
+    Error::Server {
+        code,
+        message: String::new(),
+    }
+}
+
+#[test]
+fn only_the_error_of_a_statement_hides_the_earlier_commits_of_its_call() {
+    let mut contract = Contract::new(Owner::Driver);
+    contract.succeeded(&Outline::of("DELETE FROM t"), TransactionState::Idle);
+    let address = String::new;
+    let failures = [
+        Error::ServerLost { address: address() },
+        Error::Denied {
+            address: address(),
+            reason: String::new(),
+        },
+        Error::TransactionLost {
+            reason: String::new(),
+            is_failover: false,
+        },
+        Error::StateLost("its temporary tables are gone"),
+        Error::Closed,
+        refusal(ErrorCode::BUSY),
+    ];
+    for failure in failures {
+        let error = contract.error_of_call(0, failure);
+        assert!(
+            matches!(error, Error::PartlyApplied { committed: 1, .. }),
+            "{error}"
+        );
+    }
+    assert!(
+        contract
+            .error_of_call(0, refusal(ErrorCode::CONSTRAINT))
+            .is_constraint()
+    );
+    assert!(matches!(
+        contract.error_of_call(1, Error::Closed),
+        Error::Closed
+    ));
 }
