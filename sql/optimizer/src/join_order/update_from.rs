@@ -13,16 +13,17 @@
 //! is added, and the written one is hidden from the engine, which would otherwise start with its table.
 //!
 //! The engine would rather scan a table and index a subquery than look up the subquery's rows in that table. The subquery's side of
-//! such an equality is therefore hidden.
+//! such an equality is therefore hidden. The subquery also gets the conditions that it would [get in the query](crate::push_down_predicates).
 
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::Result;
-use ferrolite_sql_syntax::ast::{chains, properties};
+use ferrolite_sql_syntax::ast::visit::{self, Result};
+use ferrolite_sql_syntax::ast::{chains, from_clause, properties};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    Expr, Indexed, JoinOperator, JoinedSelectTable, OneSelect, Operator, SelectTable, Stmt, Update,
+    As, Expr, Indexed, JoinOperator, JoinedSelectTable, OneSelect, Operator, Select, SelectTable,
+    Stmt, Update,
 };
 
 use super::cost::{Plan, Step};
@@ -42,6 +43,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let Stmt::Update(update) = stmt else {
         return Ok(());
     };
+    restrict_subqueries(update, scope)?;
     let Some(mut query) = query_of(update) else {
         return Ok(());
     };
@@ -53,7 +55,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     // An implied condition has the names of the query.
     let has_same_names = written == table_names(&mut query);
     let condition = update.where_clause.as_deref_mut();
-    let indexes = indexes(&mut query, condition.filter(|_| has_same_names), schema)?;
+    let indexes = indexes(&mut query, condition, has_same_names, schema)?;
     let tables = update.from.iter_mut().flat_map(properties::tables);
     let places = tables.map(|(table, _)| match table {
         SelectTable::Table(_, _, indexed) => Some(indexed),
@@ -62,6 +64,40 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     for (place, index) in places.chain([Some(&mut update.indexed)]).zip(indexes) {
         if let Some(place) = place {
             *place = index;
+        }
+    }
+    Ok(())
+}
+
+/// Replaces each subquery of FROM into which the equivalent query pushes a condition.
+fn restrict_subqueries(update: &mut Update, scope: &Scope<'_>) -> Result {
+    let Some(mut query) = query_of(update) else {
+        return Ok(());
+    };
+    // A common table expression that remains may have got another name.
+    let has_with = |query: &Stmt| matches!(query, Stmt::Select(Select { with: Some(_), .. }));
+    if qualify_names::name(&mut query, scope).is_err()
+        || has_with(&query)
+        || !tables_of(&mut query).any(|it| matches!(it, SelectTable::Select { .. }))
+    {
+        return Ok(());
+    }
+    let mut restricted = query.clone();
+    let tables = Tables::of(&mut restricted, scope.schema)?;
+    let mut push = PushDown::new(&tables, scope.schema, None);
+    visit::statement(&mut restricted, scope, &mut push)?;
+    let written = update.from.iter_mut().flat_map(properties::tables);
+    let versions = tables_of(&mut query).zip(tables_of(&mut restricted));
+    for ((written, _), (before, after)) in written.zip(versions) {
+        if before != after
+            && let SelectTable::Select {
+                alias,
+                lateral: false,
+                ..
+            } = after
+        {
+            *alias = properties::called(written).cloned().map(As::As);
+            std::mem::swap(written, after);
         }
     }
     Ok(())
@@ -88,24 +124,26 @@ fn query_of(update: &Update) -> Option<Stmt> {
     Some(Stmt::Select(query))
 }
 
+fn tables_of(query: &mut Stmt) -> impl Iterator<Item = &mut SelectTable> {
+    let from = match query {
+        Stmt::Select(query) => from_clause::froms(query).next(),
+        _ => None,
+    };
+    let tables = from.into_iter().flat_map(properties::tables);
+    tables.map(|(table, _)| table)
+}
+
 fn table_names(query: &mut Stmt) -> Vec<Option<String>> {
-    if let Stmt::Select(query) = query
-        && let OneSelect::Select {
-            from: Some(from), ..
-        } = &mut query.body.select
-    {
-        let names = properties::tables(from)
-            .map(|(table, _)| properties::called(table).map(|it| it.as_str().to_owned()));
-        return names.collect();
-    }
-    Vec::new()
+    let names = tables_of(query).map(|it| Some(properties::called(it)?.as_str().to_owned()));
+    names.collect()
 }
 
 /// Returns the index for each table of a query in the written order, or nothing if the choice is left to the engine.
-/// Implied equalities are used only if there is a `condition` to add them to.
+/// Implied equalities are used only if there is a `condition` to add them to, which `has_same_names` as the query.
 fn indexes(
     query: &mut Stmt,
     condition: Option<&mut Expr>,
+    has_same_names: bool,
     schema: &Schema,
 ) -> Result<Vec<Option<Indexed>>> {
     let tables = Tables::of(query, schema)?;
@@ -118,9 +156,9 @@ fn indexes(
     let Some(mut join) = Join::of(&mut query.body.select, &push, &ctes)? else {
         return Ok(Vec::new());
     };
-    let may_add = condition.is_some();
+    let may_add = condition.is_some() && has_same_names;
     let is_available = |term: &Term| !term.is_implied || may_add && is_fixing(term);
-    // The subqueries remain as they are written.
+    // No subquery becomes LATERAL.
     for source in &mut join.sources {
         source.terms.retain(is_available);
         for term in &mut source.terms {
