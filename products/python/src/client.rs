@@ -146,13 +146,6 @@ impl Client {
         Ok(())
     }
 
-    /// Opens another database in the background, so that its first connection finds the engine ready.
-    fn open_ahead(&self, py: Python<'_>, name: &str) -> PyResult<()> {
-        let client = self.plain()?.with_database(name);
-        runtime(py)?.spawn(async move { client.driver().await?.describe("SELECT 1").await });
-        Ok(())
-    }
-
     fn migrate(
         &self,
         py: Python<'_>,

@@ -224,10 +224,7 @@ class Temporary:
 
     def __init__(self, node: Node, shared_name: str | None, state: _State) -> None:
         self.node, self._state = node, state
-        number = next(self._numbers)
-        self.database = f"temporary-{number}"
-        # A program that has opened two will probably open more.
-        self.next_database = f"temporary-{number + 1}" if number > 1 else None
+        self.database = f"temporary-{next(self._numbers)}"
         self._shared_name = shared_name
         self._connections: list[None] = []
 

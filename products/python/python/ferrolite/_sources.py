@@ -119,8 +119,6 @@ class _TemporarySource(Source):
     def __init__(self, access: Access, setup: str, shared_name: str | None) -> None:
         self._temporary = _local.Temporary.open(shared_name)
         super().__init__(access.settings(self._temporary.database, [], setup), self._temporary.node)
-        if self._temporary.next_database is not None:
-            self.client.open_ahead(self._temporary.next_database)
 
     def release(self, may_wait: bool) -> None:
         if self._temporary.release():
