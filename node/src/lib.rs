@@ -187,10 +187,10 @@ pub use WebhookConfig as Posts;
 #[doc = include_str!("../../README.md")]
 mod readme {}
 
-/// Compiles the examples of `docs/clients.md` as doctests.
+/// Compiles the examples of `docs/rust.md` as doctests.
 #[cfg(all(doctest, feature = "default"))]
-#[doc = include_str!("../../docs/clients.md")]
-mod clients_page {}
+#[doc = include_str!("../../docs/rust.md")]
+mod rust_page {}
 
 /// Compiles the examples of `docs/security.md` as doctests.
 #[cfg(all(doctest, feature = "tls", feature = "users"))]

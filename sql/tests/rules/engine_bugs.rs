@@ -14,7 +14,7 @@ const INTRODUCTION: &str = "\
 # Engine bugs
 
 This page records where `turso_core` differs from SQLite, for reports to its maintainers. Each entry is a
-[rule](../../../docs/internals/architecture.md#the-sql-dialect) that compensates for a difference, with the shortest example from its golden script
+[rule](../../../docs/internals/sql-layer.md#the-sql-dialect) that compensates for a difference, with the shortest example from its golden script
 and the engine version that the example was last checked with.
 
 *With the rule* is Ferrolite's result, and *without* is the result when only that rule is switched off. A result has one

@@ -142,6 +142,7 @@ pub const STEPS: &[Step] = &[
     step("encrypted file accidents",  Slow,     Alone,     TestBuild, "cargo test --locked --workspace --test cluster -- --ignored --test-threads 3 accidents::matrix::full_ --skip plain"),
     step("memory account",            Slow,     Alone,     TestBuild, "cargo test --locked --workspace --test accounting"),
     step("rolling upgrade",           Slow,     Alone,     TestBuild, "tests/faults/upgrade/run"),
+    step("soak",                      Slow,     Alone,     TestBuild, "tests/clients/install && tests/faults/soak/run"),
     step("sqlx",                      Slow,     Alone,     TestBuild, r#"products/sqlx/tests/run --all "$FERROLITE""#),
     step("release build without C",   Slow,     Alone,     Nothing,   "without_c env CARGO_PROFILE_RELEASE_LTO=off cargo build --quiet --locked --release -p ferrolite -p ferrolite-c"),
     step("Python from git",           Slow,     Alone,     Nothing,   "without_c products/python/tests/from-git"),
