@@ -2,6 +2,9 @@
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_wire::changes::{Change, Changes, Position};
+use ferrolite_wire::outcome::{
+    Horizon, Outcome, Ticket, find_receipt, put_receipt, read_transcript,
+};
 use ferrolite_wire::{
     Header, Progress, Version, WORD_BYTES, WireError, decode_nodes_v0, decode_request,
     decode_response, take_message,
@@ -13,6 +16,7 @@ use crate::tape::Tape;
 /// The targets of this layer.
 pub const TARGETS: &[(&str, Target)] = &[
     ("wire_changes", wire_changes),
+    ("wire_outcome", wire_outcome),
     ("wire_request", wire_request),
     ("wire_response", wire_response),
     ("wire_stream", wire_stream),
@@ -202,4 +206,34 @@ fn messages<'a>(chunks: impl IntoIterator<Item = &'a [u8]>, limit_bytes: u64) ->
         }
     }
     (found, buffer.len(), refused)
+}
+
+/// Tickets round-trip as messages and as text. A receipt is found after any intact ones, and one that is cut off gives an unknown outcome.
+pub fn wire_outcome(data: &[u8]) {
+    let parsed = std::str::from_utf8(data).ok().and_then(Ticket::parse);
+    let decoded = message(data).and_then(|(header, body)| Ticket::decode(header, &body));
+    for ticket in parsed.into_iter().chain(decoded) {
+        assert_eq!(Ticket::parse(&ticket.to_string()), Some(ticket));
+        let mut wire = BytesMut::new();
+        ticket.encode(&mut wire);
+        let (header, body) = only_message(wire);
+        assert_eq!(Ticket::decode(header, &body), Some(ticket));
+        assert_eq!(Horizon::decode(header, &body), Some(ticket.horizon));
+    }
+
+    let first = data.get(1..).and_then(|it| it.first_chunk());
+    let token = first.map_or(0, |it| u128::from_le_bytes(*it));
+    if let Outcome::Committed(transcript) = find_receipt(token, data) {
+        for (step, values) in read_transcript(&transcript).unwrap_or_default() {
+            assert!(values.len().is_multiple_of(step.columns.len()));
+        }
+    }
+    if find_receipt(!token, data) == Outcome::NotCommitted {
+        let mut receipts = data.to_vec();
+        put_receipt(!token, data, &mut receipts);
+        let committed = Outcome::Committed(Bytes::copy_from_slice(data));
+        assert_eq!(find_receipt(!token, &receipts), committed);
+        receipts.pop();
+        assert_eq!(find_receipt(!token, &receipts), Outcome::Unknown);
+    }
 }

@@ -179,6 +179,7 @@ replays! {
     "wal" wal_slot
     "wal" wal_view
     "wire" wire_changes
+    "wire" wire_outcome
     "wire" wire_request
     "wire" wire_response
     "wire" wire_stream
