@@ -37,7 +37,7 @@ class Deployment:
     def __init__(self, program, folder, stack):
         self.program, self.folder, self.stack = program, folder, stack
         *self.addresses, self.proxy_address = harness.free_addresses(VOTERS + 1)
-        self.nodes, self.numbers = {}, itertools.count(1)
+        self.nodes, self.numbers, self.lost_segments = {}, itertools.count(1), []
         self.ca, self.backup, self.backup_key = folder / "tls/127.0.0.1/ca.pem", folder / "backup", folder / "backup.key"
         self.environment = {**os.environ, "FERROLITE_SERVERS": ",".join(self.addresses)}
         self.backup_key.write_text(secrets.token_hex(32))
@@ -149,6 +149,7 @@ class Deployment:
         node.kill()
         file = choose(sorted(it for part in ("databases", "log") for it in (node.directory / part).iterdir()))
         file.unlink()
+        self.lost_segments += [file] * (file.suffix == ".log")
         try:
             self.start(slot)
         except harness.Exited as refusal:
@@ -158,8 +159,7 @@ class Deployment:
 
     def has_complete_logs(self):
         """`verify` reports a lost segment until the log has moved past it, although the node has fetched its entries again."""
-        logs = ([int(it.stem, 16) for it in (node.directory / "log").glob("*.log")] for node in self.nodes.values())
-        return all(max(numbers) - min(numbers) < len(numbers) for numbers in logs)
+        return not any(log.name <= lost.name for lost in self.lost_segments for log in lost.parent.glob("*.log"))
 
     def usages(self):
         return [usage(node.process, node.directory) for node in self.nodes.values()] + [usage(self.proxy)]
