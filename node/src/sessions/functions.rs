@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use ferrolite_sql::{Accumulator, Error, Function, FunctionKind, Functions, OwnedValue, ValueRef};
+use ferrolite_sql_text::literal::decode_hex;
 use ferrolite_wire::ErrorCode;
 use parking_lot::Mutex;
 
@@ -115,12 +116,10 @@ fn parse(declaration: &str) -> Option<Vec<Declared>> {
         let &[name, least, most, kind] = word.split(':').collect::<Vec<_>>().as_slice() else {
             return None;
         };
-        let byte = |at: usize| u8::from_str_radix(name.get(at..at + 2)?, 16).ok();
-        let name = (0..name.len()).step_by(2).map(byte);
         let most = (!most.is_empty()).then(|| most.parse());
         Some(Declared {
             location: location.get(..location.len().min(64))?.to_owned(),
-            name: String::from_utf8(name.collect::<Option<_>>()?).ok()?,
+            name: String::from_utf8(decode_hex(name)?).ok()?,
             arity: least.parse().ok()?..=most.unwrap_or(Ok(usize::MAX)).ok()?,
             kind: match kind {
                 "deterministic" => FunctionKind::Deterministic,
