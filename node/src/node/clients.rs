@@ -64,11 +64,11 @@ impl Node {
         (Builder::default().host(Arc::new(host)), functions)
     }
 
-    /// The index of the last committed log entry. Not part of the stable API.
+    /// The commit index, which covers every acknowledged write. Not part of the stable API.
     #[doc(hidden)]
     #[must_use]
     pub fn committed(&self) -> u64 {
-        self.handle.status.borrow().committed
+        self.handle.committed()
     }
 
     /// Subscribes to changes of the leader and the members.

@@ -124,7 +124,7 @@ impl Node {
         Ok((leader, state.is_leader, state.term, members.collect()))
     }
 
-    /// The index of the last committed log entry.
+    /// The commit index, which covers every acknowledged write.
     fn committed(&self) -> PyResult<u64> {
         self.with(ferrolite_node::Node::committed)
     }

@@ -35,6 +35,20 @@ pub(super) async fn bootstrap(builder: NodeBuilder, gate: &Arc<Gate>) -> Node {
     node
 }
 
+/// A write is acknowledged before the replica publishes its status.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_commit_index_covers_acknowledged_writes() {
+    let (directory, gate) = (tempfile::tempdir().unwrap(), Gate::new("ferrolite-log"));
+    let node = bootstrap(builder(1, &directory), &gate).await;
+    let mut writer = session(&node, "main", SCHEMA).await;
+    for _ in 0..500 {
+        let before = node.committed();
+        writer.exec_text(INSERT, Vec::new()).await.unwrap();
+        assert!(node.committed() > before);
+    }
+    node.stop().await;
+}
+
 /// The limit of two transactions in flight also holds if the queue runs empty between the writes.
 #[tokio::test]
 async fn staggered_writes_accumulate_behind_two_transactions() {
