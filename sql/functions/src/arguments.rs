@@ -65,6 +65,10 @@ pub(crate) fn text_size(value: &Value) -> usize {
     }
 }
 
+pub(crate) fn before_nul(text: &str) -> &str {
+    text.split_once('\0').map_or(text, |(start, _)| start)
+}
+
 /// A sum that saturates.
 pub(crate) fn sum(sizes: impl IntoIterator<Item = usize>) -> usize {
     sizes.into_iter().fold(0, usize::saturating_add)

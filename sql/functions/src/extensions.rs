@@ -6,13 +6,14 @@ use limbo_core::vector::vector_types::{Vector, VectorType};
 use limbo_core::{LimboError, Value};
 
 use super::arguments::{Arguments, Result, admit_scratch, bytes, sum, text_size};
+use super::refuse;
 
 /// Admits a call with at least `COUNT` arguments. The engine reads that many registers, however many were given.
 fn admit_count<const COUNT: usize>(arguments: Arguments<'_>) -> Result {
     if arguments.len() < COUNT {
-        return Err(LimboError::ParseError(format!(
+        return refuse(format!(
             "wrong number of arguments to a function that requires {COUNT}"
-        )));
+        ));
     }
     Ok(())
 }
@@ -20,8 +21,7 @@ fn admit_count<const COUNT: usize>(arguments: Arguments<'_>) -> Result {
 /// Admits the name of a sequence. For NULL the engine repeats the instruction forever.
 pub(crate) fn admit_sequence(arguments: Arguments<'_>) -> Result {
     if matches!(arguments.get(0), Value::Null) {
-        let message = "the name of a sequence must not be NULL";
-        return Err(LimboError::ParseError(message.to_owned()));
+        return refuse("the name of a sequence must not be NULL");
     }
     Ok(())
 }
@@ -104,7 +104,7 @@ fn admit_span(arguments: Arguments<'_>, units: &[u64]) -> Result {
         seconds.fold(0, u64::saturating_add)
     };
     if seconds > MAX_SECONDS {
-        return Err(LimboError::ParseError("time out of range".to_owned()));
+        return refuse("time out of range");
     }
     Ok(())
 }
@@ -144,9 +144,7 @@ pub(crate) fn admit_array_dimension(arguments: Arguments<'_>) -> Result {
     admit_count::<1>(arguments)?;
     let dimension = arguments.get(1).as_int().unwrap_or(1);
     if dimension > MAX_DIMENSIONS {
-        return Err(LimboError::ParseError(format!(
-            "an array has at most {MAX_DIMENSIONS} dimensions"
-        )));
+        return refuse(format!("an array has at most {MAX_DIMENSIONS} dimensions"));
     }
     admit_elements(arguments)
 }

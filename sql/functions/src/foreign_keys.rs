@@ -38,16 +38,12 @@ pub(crate) fn look_up(connection: &Connection) -> Result<Value> {
     };
     // If all keys are deferred, they are checked at the end of the transaction.
     let are_deferred = client.is_on(settings::DEFER_FOREIGN_KEYS);
-    if !are_deferred
-        && client
-            .replace_orphans
-            .has_orphans_within(&client.connection)?
-    {
-        client.replace_orphans.forget();
-        return Err(LimboError::ForeignKeyConstraint(
-            "FOREIGN KEY constraint failed".to_owned(),
-        ));
+    let keys = &client.replace_orphans;
+    let has_orphans = !are_deferred && keys.has_orphans_within(&client.connection)?;
+    keys.forget();
+    if has_orphans {
+        let message = "FOREIGN KEY constraint failed".to_owned();
+        return Err(LimboError::ForeignKeyConstraint(message));
     }
-    client.replace_orphans.forget();
     Ok(Value::Null)
 }

@@ -14,6 +14,7 @@
 //!
 //! No other instruction changes its address. A program without such instructions is only read.
 
+use std::panic::Location;
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::instructions::numbered;
@@ -32,15 +33,25 @@ use super::{declared_text, json, strings};
 
 /// Returns a statement that has just been prepared, with checks around its functions and operators.
 pub fn guard<S: Handle>(statement: S) -> Result<S> {
+    edit_programs(statement, |program, _| needs_changes(program), patch)
+}
+
+/// Edits all programs of a statement that has just been prepared, if one of them needs that. EXPLAIN remains unedited.
+#[track_caller]
+pub fn edit_programs<S: Handle>(
+    statement: S,
+    is_needed: impl Fn(&PreparedProgram, &Connection) -> bool,
+    edit: impl Fn(&mut PreparedProgram, &Arc<Connection>) -> Result,
+) -> Result<S> {
     let program = statement.get().get_program();
     if statement.get().get_query_mode() != QueryMode::Normal
-        || !programs::any(program.prepared(), &needs_changes)
+        || !programs::any(program.prepared(), &|it| is_needed(it, &program.connection))
     {
         return Ok(statement);
     }
-    let connection = Arc::clone(&program.connection);
+    let (connection, editor) = (Arc::clone(&program.connection), Location::caller());
     programs::with_program(statement, |mut program| {
-        programs::edit_all(&mut program, &mut |one| patch(one, &connection))?;
+        programs::edit_all_as(editor, &mut program, &mut |it| edit(it, &connection))?;
         Ok(program)
     })
 }
@@ -114,18 +125,12 @@ fn treated(
     let Some(Treatment::Checked(_, operands)) = treatment else {
         return change;
     };
-    let before = Some(((|_| Ok(())) as Admit, operands));
-    match change {
-        None => Some(Change::Surround {
-            before,
-            after: None,
-        }),
-        Some(Change::Surround {
-            before: None,
-            after,
-        }) => Some(Change::Surround { before, after }),
-        change => change,
+    let (before, after) = (None, None);
+    let mut change = change.unwrap_or(Change::Surround { before, after });
+    if let Change::Surround { before, .. } = &mut change {
+        before.get_or_insert(((|_| Ok(())) as Admit, operands));
     }
+    Some(change)
 }
 
 fn change(instruction: &Insn, program: &PreparedProgram, is_binary: bool) -> Option<Change> {
@@ -158,31 +163,26 @@ fn change(instruction: &Insn, program: &PreparedProgram, is_binary: bool) -> Opt
             ..
         } => {
             let arguments = (start_reg, func.arg_count);
-            match table::find(&func.func.to_string())?.1 {
-                Guard::Swapped(run) => Some(Change::Swap {
-                    run,
-                    arguments,
-                    result: dest,
-                }),
-                Guard::Distance(metric) => Some(Change::Swap {
-                    run: vectors::distance_function(metric, vectors::summation(program)),
-                    arguments,
-                    result: dest,
-                }),
+            let run = match table::find(&func.func.to_string())?.1 {
+                Guard::Swapped(run) => run,
+                Guard::Distance(metric) => {
+                    vectors::distance_function(metric, vectors::summation(program))
+                }
                 // In a nested statement the engine resolves names without the dialect.
                 Guard::Replaced(run, ..) | Guard::Volatile(run, ..)
                     if !matches!(func.func, Func::Dialect(_) | Func::External(_)) =>
                 {
-                    Some(Change::Swap {
-                        run,
-                        arguments,
-                        result: dest,
-                    })
+                    run
                 }
-                Guard::Admitted(admit) => surround(Some((admit, arguments)), result(dest)),
-                Guard::Checked => surround(None, result(dest)),
-                _ => None,
-            }
+                Guard::Admitted(admit) => return surround(Some((admit, arguments)), result(dest)),
+                Guard::Checked => return surround(None, result(dest)),
+                _ => return None,
+            };
+            Some(Change::Swap {
+                run,
+                arguments,
+                result: dest,
+            })
         }
         Insn::AggStep { ref data } if accumulates(data.func.as_str()) => {
             surround(None, Some((check_accumulator, (data.acc_reg, 1))))
@@ -251,16 +251,18 @@ pub(crate) fn json_table(program: &PreparedProgram, cursor: usize) -> Option<Tab
     .then_some(table)
 }
 
+/// Returns the operands at the two ends of a span. With `REVERSED`, the left one is last.
+pub(crate) fn operands<const REVERSED: bool>(arguments: Arguments<'_>) -> [&Value; 2] {
+    let last = arguments.len().saturating_sub(1);
+    let order = if REVERSED { [last, 0] } else { [0, last] };
+    order.map(|index| arguments.get(index))
+}
+
 fn join_ends<const REVERSED: bool, const BINARY: bool>(
     _: &Connection,
     arguments: Arguments<'_>,
 ) -> Result<Value> {
-    let (first, last) = (arguments.get(0), arguments.get(arguments.len() - 1));
-    let (left, right) = if REVERSED {
-        (last, first)
-    } else {
-        (first, last)
-    };
+    let [left, right] = operands::<REVERSED>(arguments);
     match BINARY {
         true => strings::join_bytes(left, right),
         false => strings::join(left, right),

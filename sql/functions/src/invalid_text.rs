@@ -21,7 +21,7 @@ use super::arguments::{Arguments, Result, bytes};
 use super::json::{is_valid_document, subtype, surrogates};
 use super::table::Admit;
 use super::{like, printf};
-use crate::guards::{Span, json_table};
+use crate::guards::{Span, json_table, operands};
 use uses::{Use, Uses};
 
 thread_local! {
@@ -176,32 +176,22 @@ fn check_blobs(arguments: Arguments<'_>) -> Result {
     refuse_blob(arguments.iter().any(is_binary))
 }
 
-/// The operands are the two ends of the span.
-fn ends(arguments: Arguments<'_>) -> [&Value; 2] {
-    [0, arguments.len().saturating_sub(1)].map(|index| arguments.get(index))
-}
-
 fn check_ends(arguments: Arguments<'_>) -> Result {
-    refuse_blob(ends(arguments).into_iter().any(is_binary))
+    refuse_blob(operands::<false>(arguments).into_iter().any(is_binary))
 }
 
 fn check_concat<const REVERSED: bool>(arguments: Arguments<'_>) -> Result {
-    let [first, last] = ends(arguments);
-    let is_invalid = match if REVERSED {
-        (last, first)
-    } else {
-        (first, last)
-    } {
-        (Value::Null, _) | (_, Value::Null) => false,
+    let is_invalid = match operands::<REVERSED>(arguments) {
+        [Value::Null, _] | [_, Value::Null] => false,
         // The second blob may complete the last character of the first.
-        (Value::Blob(left), Value::Blob(right)) => match str::from_utf8(left) {
+        [Value::Blob(left), Value::Blob(right)] => match str::from_utf8(left) {
             Ok(_) => str::from_utf8(right).is_err(),
             Err(error) => {
                 let rest = left.get(error.valid_up_to()..).unwrap_or_default();
                 error.error_len().is_some() || str::from_utf8(&[rest, right].concat()).is_err()
             }
         },
-        (left, right) => is_binary(left) || is_binary(right),
+        [left, right] => is_binary(left) || is_binary(right),
     };
     refuse_if(
         is_invalid,
@@ -211,7 +201,7 @@ fn check_concat<const REVERSED: bool>(arguments: Arguments<'_>) -> Result {
 
 /// Two blobs are joined to the same bytes in every statement.
 fn check_mixed_concat(arguments: Arguments<'_>) -> Result {
-    match ends(arguments) {
+    match operands::<false>(arguments) {
         [Value::Blob(_), Value::Blob(_)] => Ok(()),
         _ => check_concat::<false>(arguments),
     }

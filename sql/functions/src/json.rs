@@ -21,7 +21,7 @@ use super::arguments::{Arguments, Result, account, admit_scratch, bytes, sum};
 use binary::Node;
 
 pub(crate) use binary::is_valid_document;
-pub(crate) use edit::{BINARY, TEXT, insert, patch, remove, replace, set};
+pub(crate) use edit::{BINARY, Mode, TEXT, patch, remove, write};
 pub(crate) use valid::valid;
 
 /// JSONB is at most this many times as long as the same document as text.

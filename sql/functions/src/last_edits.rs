@@ -10,35 +10,26 @@ mod temporary_commit;
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::PreparedProgram;
-use ferrolite_sql_bytecode::programs::{self, Handle};
+use ferrolite_sql_bytecode::programs::Handle;
 use ferrolite_sql_bytecode::regions::first_use;
-use limbo_core::{Connection, QueryMode};
+use limbo_core::Connection;
 
 use super::arguments::Result;
+use super::edit_programs;
 
 pub use exact_reals::Columns;
 
 /// Returns a statement that has just been prepared, with these edits in all its programs.
 pub fn apply<S: Handle>(statement: S) -> Result<S> {
-    let program = statement.get().get_program();
-    let connection = Arc::clone(&program.connection);
-    let is_needed = |it: &PreparedProgram| {
+    let is_needed = |it: &PreparedProgram, connection: &Connection| {
         computed_keys::is_needed(it)
             || !first_use::marked(it).is_empty()
             || hash_tables::is_needed(it)
             || temporary_commit::is_needed(it)
-            || exact_reals::is_needed(it, &connection)
+            || exact_reals::is_needed(it, connection)
     };
-    if statement.get().get_query_mode() != QueryMode::Normal
-        || !programs::any(program.prepared(), &is_needed)
-    {
-        return Ok(statement);
-    }
-    programs::with_program(statement, |mut program| {
-        programs::edit_all(&mut program, &mut |it| {
-            edit(it, &connection, Columns::Converted)
-        })?;
-        Ok(program)
+    edit_programs(statement, is_needed, |it, connection| {
+        edit(it, connection, Columns::Converted)
     })
 }
 

@@ -37,6 +37,7 @@ pub(crate) mod printf;
 mod search;
 mod strings;
 pub mod table;
+pub mod table_arguments;
 pub mod top_n;
 pub(crate) mod total_changes;
 
@@ -52,14 +53,11 @@ use arguments::Arguments;
 use table::Guard;
 
 pub use arguments::checked;
-pub use guards::guard as add_checks;
+pub use guards::{edit_programs, guard as add_checks};
 pub use json::subtype;
-pub use min_max_row::BESIDE;
-pub use min_max_row::Collation;
-pub use min_max_row::Extreme;
-pub use pattern::Case;
-pub use pattern::MAX_PATTERN_BYTES;
+pub use min_max_row::{BESIDE, Collation, Extreme};
 pub(crate) use pattern::Pattern;
+pub use pattern::{Case, MAX_PATTERN_BYTES};
 pub use table::exists as function_exists;
 
 /// Returns a statement that has just been prepared, with the [checks](add_checks) and [last edits](last_edits).
@@ -212,6 +210,11 @@ fn resolve_built_in(name: &str, arguments: usize) -> Result<Option<Func>, LimboE
     }
 }
 
+/// Fails with a message for the client.
+pub fn refuse<T>(message: impl Into<String>) -> Result<T, LimboError> {
+    Err(LimboError::ParseError(message.into()))
+}
+
 pub fn wrong_count(name: &str) -> LimboError {
     LimboError::ParseError(format!("wrong number of arguments to function {name}()"))
 }
@@ -239,25 +242,34 @@ fn execute_own(
     if let Some(answer) = dates::execute(connection, name, arguments) {
         return answer;
     }
-    match name {
-        foreign_keys::ENFORCED => {
-            return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
-        }
-        INTERRUPT_POINT | SORT_KEYS | ORDERED_KEYS => return Ok(Value::from_i64(1)),
-        packed::FUNCTION => return packed::pack(arguments),
-        like::FUNCTION => return like::run(arguments),
-        total_changes::FUNCTION => return Ok(total_changes::execute(connection)),
-        foreign_keys::CHECK_REPLACED => return foreign_keys::look_up(connection),
-        foreign_keys::RECORD_REPLACED | foreign_keys::RECORD_DEFERRED => {
+    Ok(match (name, arguments) {
+        (foreign_keys::ENFORCED, _) => Value::from_i64(connection.foreign_keys_enabled().into()),
+        (INTERRUPT_POINT | SORT_KEYS | ORDERED_KEYS, _) => Value::from_i64(1),
+        (packed::FUNCTION, _) => packed::pack(arguments)?,
+        (like::FUNCTION, _) => like::run(arguments)?,
+        (total_changes::FUNCTION, _) => total_changes::execute(connection),
+        (foreign_keys::CHECK_REPLACED, _) => foreign_keys::look_up(connection)?,
+        (foreign_keys::RECORD_REPLACED | foreign_keys::RECORD_DEFERRED, _) => {
             foreign_keys::note(connection, name, arguments);
-            return Ok(Value::Null);
+            Value::Null
         }
-        _ => {}
-    }
-    call(name, arguments)
-        .or_else(|| library::execute(connection, name, arguments))
-        .or_else(|| ferrolite_sql_runtime::virtual_tables::functions::execute(name, arguments))
-        .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))
+        (affinity::NUMBER, [value, ..]) => affinity::as_number(value)?,
+        (affinity::REAL, [value, ..]) => affinity::as_real(value)?,
+        (affinity::TEXT, [value, ..]) => affinity::as_text(value)?,
+        (subtype::WITH_SUBTYPE, [value, rest @ ..]) => subtype::set(value, rest.first()),
+        (subtype::CAST_TO_TEXT, [value, ..]) => subtype::cast_to_text(value)?,
+        (min_max_row::MAX, [_, ..]) => min_max_row::pack(Extreme::Max, arguments),
+        (min_max_row::MIN, [_, ..]) => min_max_row::pack(Extreme::Min, arguments),
+        (min_max_row::BESIDE, [packed, ..]) => min_max_row::unpack(packed),
+        (pattern_bound::START | pattern_bound::END, [_, ..]) => pattern_bound::run(name, arguments),
+        (search::MATCH, [_, ..]) => {
+            refuse("unable to use function MATCH in the requested context")?
+        }
+        (compile_options::USED, [option, ..]) => compile_options::is_used(option),
+        _ => library::execute(connection, name, arguments)
+            .or_else(|| ferrolite_sql_runtime::virtual_tables::functions::execute(name, arguments))
+            .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))?,
+    })
 }
 
 /// Resolves a name in [`FUNCTIONS`].
@@ -270,23 +282,4 @@ fn resolve_own(name: &str, arguments: usize) -> Result<Option<Func>, LimboError>
         return Err(wrong_count(name));
     }
     Ok(Some(Func::Dialect((*name).to_owned())))
-}
-
-/// Calls one of [`FUNCTIONS`]. Returns `None` if there is none of this name.
-fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
-    let first = arguments.first()?;
-    match name {
-        affinity::NUMBER => Some(affinity::as_number(first)),
-        affinity::REAL => Some(affinity::as_real(first)),
-        subtype::WITH_SUBTYPE => Some(Ok(subtype::set(first, arguments.get(1)))),
-        subtype::CAST_TO_TEXT => Some(subtype::cast_to_text(first)),
-        affinity::TEXT => Some(affinity::as_text(first)),
-        min_max_row::MAX => Some(Ok(min_max_row::pack(Extreme::Max, arguments))),
-        min_max_row::MIN => Some(Ok(min_max_row::pack(Extreme::Min, arguments))),
-        min_max_row::BESIDE => Some(Ok(min_max_row::unpack(first))),
-        pattern_bound::START | pattern_bound::END => Some(Ok(pattern_bound::run(name, arguments))),
-        search::MATCH => Some(Err(search::match_error())),
-        compile_options::USED => Some(Ok(compile_options::is_used(first))),
-        _ => None,
-    }
 }

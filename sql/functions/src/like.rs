@@ -9,14 +9,13 @@
 
 use limbo_core::{LimboError, Value};
 
-use super::{Case, MAX_PATTERN_BYTES, Pattern};
+use super::{Case, MAX_PATTERN_BYTES, Pattern, refuse};
 
 /// The name of the case-sensitive function.
 pub const FUNCTION: &str = "ferrolite_like";
 
 /// Executes the function. Its arguments are the pattern, the string, and an optional escape character.
 pub(crate) fn run(arguments: &[Value]) -> std::result::Result<Value, LimboError> {
-    let fail = |words: &str| Err(LimboError::ParseError(words.to_owned()));
     let texts: Vec<Option<String>> = arguments
         .iter()
         .map(|value| (!matches!(value, Value::Null)).then(|| value.to_string()))
@@ -27,13 +26,13 @@ pub(crate) fn run(arguments: &[Value]) -> std::result::Result<Value, LimboError>
             let mut characters = escape.chars();
             match (characters.next(), characters.next()) {
                 (Some(escape), None) => (pattern, text, Some(escape)),
-                _ => return fail("ESCAPE expression must be a single character"),
+                _ => return refuse("ESCAPE expression must be a single character"),
             }
         }
         _ => return Ok(Value::Null),
     };
     if pattern.len() > MAX_PATTERN_BYTES {
-        return fail("LIKE or GLOB pattern too complex");
+        return refuse("LIKE or GLOB pattern too complex");
     }
     let matches = Pattern::like(pattern, escape, Case::Sensitive).matches(text)?;
     Ok(Value::from_i64(matches.into()))

@@ -64,10 +64,7 @@ pub fn blob(bytes: &[u8]) -> Expr {
 
 /// Executes [`START`] or [`END`].
 pub(crate) fn run(name: &str, arguments: &[Value]) -> Value {
-    let text = |nth: usize| match arguments.get(nth) {
-        Some(Value::Text(text)) => Some(text.as_str()),
-        _ => None,
-    };
+    let text = |nth: usize| arguments.get(nth).and_then(Value::to_text);
     let mut kinds = [Kind::Like, Kind::SensitiveLike, Kind::Glob].into_iter();
     let kind = kinds.find(|kind| Some(kind.name()) == text(0));
     let pattern = text(1).filter(|it| it.len() <= super::MAX_PATTERN_BYTES);

@@ -11,20 +11,21 @@
 use ferrolite_sql_runtime::budget::{admit_value, check_interrupt};
 use limbo_core::{LimboError, Value, exec_printf_values};
 
+use super::arguments::{Result, before_nul, bytes};
 use super::last_edits::exact_reals::{Extent, extreme};
 
 /// The largest width and precision that the engine supports.
 const MAX_WIDTH: u64 = 1_000_000;
 
 /// Formats the string.
-pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
+pub(crate) fn run(arguments: &[Value]) -> Result<Value> {
     let Some((format, values)) = arguments.split_first() else {
         return Ok(Value::Null);
     };
     let Some(whole) = format.cast_text_ref() else {
         return Ok(Value::Null);
     };
-    let text = whole.split_once('\0').map_or(&*whole, |(start, _)| start);
+    let text = before_nul(&whole);
     let (mut greatest, mut is_plain) = (0, text.len() == whole.len());
     for conversion in conversions(text, values) {
         let layout = conversion.layout()?;
@@ -38,7 +39,7 @@ pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
 }
 
 /// Whether the precision of a conversion ends within a character. SQLite then keeps the first bytes of that character.
-pub(crate) fn cuts_character(format: &str, values: &[Value]) -> Result<bool, LimboError> {
+pub(crate) fn cuts_character(format: &str, values: &[Value]) -> Result<bool> {
     for conversion in conversions(format, values) {
         let layout = conversion.layout()?;
         let precision = size(layout.precision);
@@ -59,8 +60,7 @@ fn may_be_long(arguments: &[Value], format_bytes: usize, greatest: u64) -> bool 
     const SHORT: u64 = 1 << 16;
 
     let sizes = arguments.iter().map(|value| match value {
-        Value::Text(text) => text.as_str().len() as u64,
-        Value::Blob(blob) => blob.len() as u64,
+        Value::Text(_) | Value::Blob(_) => bytes(value).len() as u64,
         // The largest float has this many digits.
         Value::Null | Value::Numeric(_) => 309,
     });
@@ -71,7 +71,7 @@ fn may_be_long(arguments: &[Value], format_bytes: usize, greatest: u64) -> bool 
 }
 
 /// Formats one conversion at a time. The whole result is admitted before it is built.
-fn in_pieces(format: &str, values: &[Value]) -> Result<Value, LimboError> {
+fn in_pieces(format: &str, values: &[Value]) -> Result<Value> {
     let mut size = 0_usize;
     each_piece(format, values, |piece| {
         size = size.saturating_add(piece.len());
@@ -87,11 +87,7 @@ fn in_pieces(format: &str, values: &[Value]) -> Result<Value, LimboError> {
 }
 
 /// Calls `act` for the literal text and for the result of each conversion.
-fn each_piece(
-    format: &str,
-    values: &[Value],
-    mut act: impl FnMut(&str) -> Result<(), LimboError>,
-) -> Result<(), LimboError> {
+fn each_piece(format: &str, values: &[Value], mut act: impl FnMut(&str) -> Result) -> Result {
     let mut rest = format;
     for conversion in conversions(format, values) {
         if !conversion.literal.is_empty() {
@@ -168,14 +164,11 @@ impl<'a> Conversion<'a> {
         if !self.text.ends_with(['e', 'E', 'f', 'g', 'G']) {
             return None;
         }
-        let real = Value::from_f64(extreme(
-            ferrolite_sql_runtime::value::bytes(last),
-            Extent::Prefix,
-        )?);
+        let real = Value::from_f64(extreme(bytes(last), Extent::Prefix)?);
         Some(others.iter().cloned().chain([real]).collect())
     }
 
-    fn layout(&self) -> Result<Layout<'a>, LimboError> {
+    fn layout(&self) -> Result<Layout<'a>> {
         let text = self.text.get(1..).unwrap_or_default();
         let mut rest = text.trim_start_matches(['-', '+', ' ', '#', ',', '!', '0']);
         let flags = text.strip_suffix(rest).unwrap_or_default();
@@ -199,7 +192,7 @@ impl<'a> Conversion<'a> {
     }
 
     /// Returns the formatted value, or `None` if the conversion is unknown.
-    fn format(&self) -> Result<Option<String>, LimboError> {
+    fn format(&self) -> Result<Option<String>> {
         let layout = self.layout()?;
         let (piece, length) = match layout.kind.trim_start_matches('l') {
             "c" => {
@@ -239,7 +232,7 @@ impl<'a> Conversion<'a> {
 }
 
 /// Lets the engine format one conversion. `greatest` is the larger of its width and precision.
-fn by_engine(text: &str, values: &[Value], greatest: u64) -> Result<Option<String>, LimboError> {
+fn by_engine(text: &str, values: &[Value], greatest: u64) -> Result<Option<String>> {
     let values: Vec<_> = values.iter().collect();
     let Value::Text(piece) = exec_printf_values(&Value::build_text(text.to_owned()), &values)?
     else {
@@ -255,7 +248,7 @@ fn by_engine(text: &str, values: &[Value], greatest: u64) -> Result<Option<Strin
 }
 
 /// Consumes a width or precision: digits, or a `*` and its value.
-fn amount(text: &mut &str, values: &mut &[Value]) -> Result<i64, LimboError> {
+fn amount(text: &mut &str, values: &mut &[Value]) -> Result<i64> {
     if let Some(rest) = text.strip_prefix('*') {
         *text = rest;
         let Some(given) = values.split_off_first() else {

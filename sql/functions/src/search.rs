@@ -9,9 +9,10 @@ use std::collections::HashSet;
 
 use limbo_core::{Connection, LimboError, Value};
 
-use super::arguments::{Arguments, Result, account, bytes};
+use super::arguments::{Arguments, Result, account, before_nul, bytes};
 use super::invalid_text::is_binary;
 use super::pattern::{Case, MAX_PATTERN_BYTES, Pattern};
+use super::refuse;
 
 /// The most comparisons that are made without a check for an interrupt.
 const UNINTERRUPTED_STEPS: usize = 1 << 23;
@@ -24,10 +25,6 @@ fn steps(arguments: Arguments<'_>) -> usize {
 
 fn is_long(arguments: Arguments<'_>) -> bool {
     steps(arguments) > UNINTERRUPTED_STEPS
-}
-
-fn before_nul(text: &str) -> &str {
-    text.split_once('\0').map_or(text, |(start, _)| start)
 }
 
 pub(crate) fn like(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
@@ -52,8 +49,7 @@ pub(crate) fn like(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
 
 pub(crate) fn glob(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     if arguments.len() != 2 {
-        let message = "wrong number of arguments to function GLOB()";
-        return Err(LimboError::ParseError(message.to_owned()));
+        return refuse("wrong number of arguments to function GLOB()");
     }
     let [Some(pattern), Some(text)] = [0, 1].map(|index| arguments.get(index).cast_text_ref())
     else {
@@ -69,10 +65,6 @@ pub(crate) fn glob(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
 
 /// In SQLite this function exists, but only a virtual table can implement it.
 pub(crate) const MATCH: &str = "match";
-
-pub(crate) fn match_error() -> LimboError {
-    LimboError::ParseError("unable to use function MATCH in the requested context".to_owned())
-}
 
 pub(crate) fn instr(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     match (arguments.get(0), arguments.get(1)) {

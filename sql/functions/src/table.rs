@@ -10,7 +10,7 @@ use limbo_core::{Connection, Value};
 
 use super::arguments::{Arguments, Result, admit_growth};
 use super::extensions::{self, vectors};
-use super::json::{self, BINARY, TEXT};
+use super::json::{self, BINARY, Mode, TEXT};
 use super::{search, strings};
 use Guard::{Accumulated, Admitted, Bounded, Checked, Counted, Replaced, Swapped, Volatile};
 
@@ -83,14 +83,14 @@ const GUARDED: &[(&str, Guard)] = &[
     ("json_extract", Admitted(json::admit_extract::<TEXT>)),
     ("json_group_array", Accumulated),
     ("json_group_object", Accumulated),
-    ("json_insert", Replaced(json::insert::<TEXT>, 0, ANY)),
+    ("json_insert", Replaced(|_, it| json::write(it, Mode::Insert, TEXT), 0, ANY)),
     ("json_object", Admitted(json::admit_text)),
     ("json_patch", Replaced(json::patch::<TEXT>, 2, 2)),
     ("json_pretty", Replaced(json::pretty, 1, 2)),
     ("json_quote", Admitted(json::admit_text)),
     ("json_remove", Replaced(json::remove::<TEXT>, 0, ANY)),
-    ("json_replace", Replaced(json::replace::<TEXT>, 0, ANY)),
-    ("json_set", Replaced(json::set::<TEXT>, 0, ANY)),
+    ("json_replace", Replaced(|_, it| json::write(it, Mode::Replace, TEXT), 0, ANY)),
+    ("json_set", Replaced(|_, it| json::write(it, Mode::Set, TEXT), 0, ANY)),
     ("json_type", Admitted(json::admit_paths)),
     ("json_valid", Replaced(json::valid, 1, 2)),
     ("jsonb", Admitted(json::admit_parsed)),
@@ -98,12 +98,12 @@ const GUARDED: &[(&str, Guard)] = &[
     ("jsonb_extract", Admitted(json::admit_extract::<BINARY>)),
     ("jsonb_group_array", Accumulated),
     ("jsonb_group_object", Accumulated),
-    ("jsonb_insert", Replaced(json::insert::<BINARY>, 0, ANY)),
+    ("jsonb_insert", Replaced(|_, it| json::write(it, Mode::Insert, BINARY), 0, ANY)),
     ("jsonb_object", Admitted(json::admit_binary)),
     ("jsonb_patch", Replaced(json::patch::<BINARY>, 2, 2)),
     ("jsonb_remove", Replaced(json::remove::<BINARY>, 0, ANY)),
-    ("jsonb_replace", Replaced(json::replace::<BINARY>, 0, ANY)),
-    ("jsonb_set", Replaced(json::set::<BINARY>, 0, ANY)),
+    ("jsonb_replace", Replaced(|_, it| json::write(it, Mode::Replace, BINARY), 0, ANY)),
+    ("jsonb_set", Replaced(|_, it| json::write(it, Mode::Set, BINARY), 0, ANY)),
     ("like", Swapped(search::like)),
     ("lower", Swapped(strings::lower)),
     ("lpad", Replaced(strings::lpad, 2, 3)),

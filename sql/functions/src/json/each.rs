@@ -7,15 +7,14 @@ use limbo_core::json::{self, Conv, JsonCacheCell};
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, Value};
 use parking_lot::RwLock;
-use turso_ext::{
-    ConstraintInfo, ConstraintOp, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode,
-};
+use turso_ext::{ConstraintInfo, IndexInfo, OrderByInfo, ResultCode};
 
 use super::binary::{
     self, ARRAY, FALSE, FLOAT, FLOAT_JSON5, INTEGER, INTEGER_JSON5, NULL, Node, OBJECT, TEXT, TRUE,
 };
 use super::path::{Path, Step};
-use crate::arguments::{Result, bytes, check_size};
+use crate::arguments::{Result, checked};
+use crate::table_arguments::{passing, usable_equalities};
 
 pub(crate) const NAME: &str = "json_each";
 
@@ -57,25 +56,12 @@ impl InternalVirtualTable for Each {
     ) -> std::result::Result<IndexInfo, ResultCode> {
         let mut given = Vec::new();
         for column in ARGUMENTS {
-            let is_it =
-                |it: &ConstraintInfo| it.op == ConstraintOp::Eq && it.column_index == column;
-            let usable = constraints.iter().rposition(|it| is_it(it) && it.usable);
-            if usable.is_none() && constraints.iter().any(is_it) {
-                return Err(ResultCode::ConstraintViolation);
-            }
-            given.push(usable);
+            given.push(usable_equalities(constraints, column)?.next_back());
         }
         let given: Vec<usize> = given.into_iter().map_while(|it| it).collect();
-        let usages = (0..constraints.len()).map(|nth| {
-            let argv_index = given.iter().zip(1..).find(|(it, _)| **it == nth);
-            ConstraintUsage {
-                argv_index: argv_index.map(|(_, index)| index),
-                omit: argv_index.is_some(),
-            }
-        });
         Ok(IndexInfo {
             idx_num: -1,
-            constraint_usages: usages.collect(),
+            constraint_usages: passing(constraints, &given),
             estimated_cost: if given.is_empty() { f64::MAX } else { 1.0 },
             estimated_rows: 25,
             ..IndexInfo::default()
@@ -173,6 +159,7 @@ impl Cursor {
         (self.document.get(node.payload..node.end)).unwrap_or_default()
     }
 
+    /// Only a value that may be longer than its part of the document is checked against the limit.
     fn value(&self, node: Node) -> Result<Value> {
         let text = || str::from_utf8(self.payload(node)).ok();
         let plain = match node.kind {
@@ -208,11 +195,6 @@ impl Cursor {
         };
         path
     }
-}
-
-/// Applies the limit on values to one that may be longer than its part of the document.
-fn checked(value: Value) -> Result<Value> {
-    check_size(bytes(&value).len()).map(|()| value)
 }
 
 fn find(document: &[u8], path: &str) -> Result<Option<Element>> {

@@ -7,12 +7,13 @@ use std::ops::Range;
 
 use ferrolite_sql_runtime::budget::admit_value;
 use limbo_core::json::{self, Conv};
-use limbo_core::{Connection, LimboError, Value};
+use limbo_core::{Connection, Value};
 
 use super::binary::{self, NULL, Node, OBJECT, TEXT_RAW};
 use super::path::{Path, Step};
 use super::plain_string;
 use crate::arguments::{Arguments, Result, account, admit_scratch};
+use crate::refuse;
 
 /// The form of the result, as the functions' parameter `JSONB`.
 pub(crate) const TEXT: bool = false;
@@ -22,37 +23,20 @@ pub(crate) const BINARY: bool = true;
 const MAX_DEPTH: usize = 1000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
+pub(crate) enum Mode {
     Insert,
     Replace,
     Set,
 }
 
-pub(crate) fn insert<const JSONB: bool>(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    write(arguments, Mode::Insert, JSONB)
-}
-
-pub(crate) fn replace<const JSONB: bool>(
-    _: &Connection,
-    arguments: Arguments<'_>,
-) -> Result<Value> {
-    write(arguments, Mode::Replace, JSONB)
-}
-
-pub(crate) fn set<const JSONB: bool>(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    write(arguments, Mode::Set, JSONB)
-}
-
-fn write(arguments: Arguments<'_>, mode: Mode, as_jsonb: bool) -> Result<Value> {
+pub(crate) fn write(arguments: Arguments<'_>, mode: Mode, as_jsonb: bool) -> Result<Value> {
     if arguments.len() > 0 && arguments.len().is_multiple_of(2) {
         let name = match mode {
             Mode::Insert => "insert",
             Mode::Replace => "replace",
             Mode::Set => "set",
         };
-        return Err(LimboError::ParseError(format!(
-            "json_{name}() needs an odd number of arguments"
-        )));
+        return refuse(format!("json_{name}() needs an odd number of arguments"));
     }
     let Some(mut document) = Document::parse(arguments.get(0))? else {
         return Ok(Value::Null);
@@ -252,7 +236,7 @@ fn containers(mut path: Path<'_>, mut size: usize, depth: usize) -> Result<Optio
     let mut levels = Vec::new();
     while !path.is_at_end() {
         if depth + levels.len() >= MAX_DEPTH {
-            return Err(LimboError::ParseError("JSON path too deep".to_owned()));
+            return refuse("JSON path too deep");
         }
         let kind = path.container();
         levels.push(match path.step(kind)? {

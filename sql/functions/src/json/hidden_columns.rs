@@ -2,7 +2,7 @@
 //!
 //! The engine returns NULL for both. The arguments are therefore saved when the scan begins, and read from there.
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::instructions::{copy, numbered};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, programs};
 
@@ -38,7 +38,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
                 reg: dest,
                 target_pc: programs::target(address + 1),
             },
-            copy(saved, dest),
+            copy(saved, dest, 1),
             programs::goto(address + 1),
         ];
         programs::append(program, read);
@@ -62,7 +62,7 @@ fn save(program: &mut PreparedProgram, cursor: usize, argument: usize, saved: us
     Recognition::complete_if(!scans.is_empty()).require(&"the rule for hidden JSON columns")?;
     for (address, arguments) in scans {
         let instruction = match arguments {
-            Some(first) => copy(first + argument, saved),
+            Some(first) => copy(first + argument, saved, 1),
             None => Insn::String8 {
                 value: "$".to_owned(),
                 dest: saved,
@@ -71,12 +71,4 @@ fn save(program: &mut PreparedProgram, cursor: usize, argument: usize, saved: us
         programs::insert_before(program, address, [instruction])?;
     }
     Ok(())
-}
-
-fn copy(src_reg: usize, dst_reg: usize) -> Insn {
-    Insn::Copy {
-        src_reg,
-        dst_reg,
-        extra_amount: 0,
-    }
 }

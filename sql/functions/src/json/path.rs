@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use limbo_core::LimboError;
 
 use super::binary::{self, ARRAY, OBJECT, TEXT_JSON5, TEXT_RAW};
-use crate::arguments::Result;
+use crate::arguments::{Result, before_nul};
 
 pub(super) struct Path<'a> {
     whole: &'a str,
@@ -28,7 +28,7 @@ pub(super) struct Key<'a> {
 
 impl<'a> Path<'a> {
     pub(super) fn new(path: &'a str) -> Result<Self> {
-        let whole = path.split_once('\0').map_or(path, |(start, _)| start);
+        let whole = before_nul(path);
         let rest = whole.strip_prefix('$').ok_or_else(|| malformed(whole))?;
         Ok(Self { whole, rest })
     }

@@ -14,11 +14,11 @@ use ferrolite_sql_bytecode::native;
 use ferrolite_sql_bytecode::programs::{self, goto, target};
 use ferrolite_sql_bytecode::{CmpInsFlags, CollationSeq, CursorType, Insn, PreparedProgram};
 use limbo_core::schema::Index;
-use limbo_core::{Connection, Func, LimboError, Register, Value, WalkControl, walk_expr_mut};
+use limbo_core::{Connection, Func, Register, Value, WalkControl, walk_expr_mut};
 use turso_parser::ast::Expr;
 
 use crate::arguments::{Result, bytes};
-use crate::dates;
+use crate::{dates, refuse};
 
 /// Whether a program has a cursor on an index whose keys, or whose choice of rows, may be computed.
 pub(super) fn are_used(program: &PreparedProgram) -> bool {
@@ -78,6 +78,7 @@ fn deletions(program: &PreparedProgram) -> impl Iterator<Item = Deletion> {
             start_reg: first,
             num_regs: count,
             cursor_id,
+            raise_error_if_no_matching_entry: must_exist,
             ..
         } = *instruction
         else {
@@ -86,13 +87,6 @@ fn deletions(program: &PreparedProgram) -> impl Iterator<Item = Deletion> {
         let index = index_of(program, cursor_id)?;
         let is_b_tree = !index.ephemeral && index.has_rowid && index.index_method.is_none();
         // The engine also tries to remove the entry of a row that a partial index lacks.
-        let must_exist = matches!(
-            instruction,
-            Insn::IdxDelete {
-                raise_error_if_no_matching_entry: true,
-                ..
-            }
-        );
         (is_b_tree && must_exist && count == index.columns.len() + 1 && is_computed(index, program))
             .then_some(Deletion {
                 address,
@@ -202,8 +196,10 @@ impl DateCheck {
             false => &[],
         });
         if dates::reads_clock(&self.name, arguments) {
-            let message = format!("non-deterministic use of {}() in an index", self.name);
-            return Err(LimboError::ParseError(message));
+            return refuse(format!(
+                "non-deterministic use of {}() in an index",
+                self.name
+            ));
         }
         Ok(Value::Null)
     }

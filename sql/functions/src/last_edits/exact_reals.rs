@@ -31,14 +31,11 @@ use limbo_core::Connection;
 use limbo_core::types::ValueType;
 
 use super::computed_keys;
-use crate::arguments::Arguments;
-use crate::arguments::Result;
+use crate::arguments::{Arguments, Result};
 use origins::{Origin, Origins};
 use sites::{Kind, Site};
 
-pub use strings::Extent;
-pub use strings::MODERATE;
-pub use strings::extreme;
+pub use strings::{Extent, MODERATE, extreme};
 
 /// What is known about the values in the records that a program reads.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -27,10 +27,10 @@ pub(super) struct Site {
 }
 
 pub(super) fn all(program: &PreparedProgram) -> Vec<Site> {
-    let records = Records::of(program);
+    let applied = applied_affinities(program);
     let sites = numbered(program).filter_map(|(address, instruction)| {
         let (kind, extent, registers) =
-            computation(instruction).or_else(|| affinities(instruction, &records))?;
+            computation(instruction).or_else(|| affinities(instruction, &applied))?;
         Some(Site {
             address,
             kind,
@@ -69,12 +69,15 @@ fn computation(instruction: &Insn) -> Option<(Kind, Extent, Vec<usize>)> {
 
 fn affinities<'a>(
     instruction: &'a Insn,
-    records: &Records<'a>,
+    applied: &Applied<'a>,
 ) -> Option<(Kind, Extent, Vec<usize>)> {
     let listed = |first: usize, count: usize, affinities: &str| -> Vec<usize> {
         let registers = (first..first + count).zip(affinities.chars().map(Affinity::from_char));
         let registers = registers.filter(|(_, affinity)| affinity.is_numeric());
         registers.map(|(register, _)| register).collect()
+    };
+    let is_converted = |first: usize, affinities: &'a str| {
+        applied.contains(&(first, Some(affinities))) || applied.contains(&(first, None))
     };
     let registers = match *instruction {
         Insn::Affinity {
@@ -87,7 +90,7 @@ fn affinities<'a>(
             count,
             affinity_str: Some(ref affinities),
             ..
-        } if !records.is_converted(start_reg as usize, affinities) => {
+        } if !is_converted(start_reg as usize, affinities) => {
             listed(start_reg as usize, count as usize, affinities)
         }
         Insn::TypeCheck {
@@ -108,36 +111,19 @@ fn affinities<'a>(
     Some((Kind::Affinity, Extent::Whole, registers))
 }
 
-/// The registers of the records that a program builds.
-#[derive(Default)]
-struct Records<'a> {
-    /// The affinities that a separate instruction applies, by their first register. `None` is a type check.
-    applied: BTreeSet<(usize, Option<&'a str>)>,
-}
+/// The affinities that a separate instruction applies to a record, by their first register. `None` is a type check.
+type Applied<'a> = BTreeSet<(usize, Option<&'a str>)>;
 
-impl<'a> Records<'a> {
-    fn of(program: &'a PreparedProgram) -> Self {
-        let mut records = Self::default();
-        if program.readonly {
-            return records;
-        }
-        for instruction in programs::instructions(program) {
-            match instruction {
-                Insn::Affinity {
-                    start_reg,
-                    affinities,
-                    ..
-                } => records
-                    .applied
-                    .insert((*start_reg, Some(affinities.as_str()))),
-                Insn::TypeCheck { start_reg, .. } => records.applied.insert((*start_reg, None)),
-                _ => continue,
-            };
-        }
-        records
-    }
-
-    fn is_converted(&self, first: usize, affinities: &'a str) -> bool {
-        self.applied.contains(&(first, Some(affinities))) || self.applied.contains(&(first, None))
-    }
+fn applied_affinities(program: &PreparedProgram) -> Applied<'_> {
+    let instructions = programs::instructions(program).take_while(|_| !program.readonly);
+    let applied = instructions.filter_map(|instruction| match instruction {
+        Insn::Affinity {
+            start_reg,
+            affinities,
+            ..
+        } => Some((*start_reg, Some(affinities.as_str()))),
+        Insn::TypeCheck { start_reg, .. } => Some((*start_reg, None)),
+        _ => None,
+    });
+    applied.collect()
 }
