@@ -16,7 +16,7 @@ use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::schema_cache::ChangedObjects;
 use ferrolite_sql_syntax::parser::schema_text;
 use limbo_core::PrepareContext;
-use limbo_core::schema::{Schema, Trigger};
+use limbo_core::schema::Schema;
 use turso_parser::ast::Stmt;
 
 /// With more names, searching all definitions for each would take longer than rewriting them.
@@ -109,12 +109,7 @@ impl Affected {
 /// parent tables. Returns `None` if they are too many, or if a name may be spelled differently in a definition.
 fn dependents(schema: &Schema, names: BTreeSet<String>) -> Option<BTreeSet<String>> {
     let views = schema.views(MAIN).map(|(name, view)| (name, &view.sql));
-    let triggers = schema.triggers(MAIN).map(|it| -> (&str, _) {
-        let Trigger {
-            table_name, sql, ..
-        } = &**it;
-        (table_name, sql)
-    });
+    let triggers = schema.triggers(MAIN).map(|it| (&*it.table_name, &it.sql));
     let mut definitions: Vec<_> = views.chain(triggers).collect();
     let mut lowercase = String::new();
     let (mut found, mut pending) = (BTreeSet::new(), Vec::from_iter(names));

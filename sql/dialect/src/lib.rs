@@ -34,6 +34,7 @@ pub mod replaced_functions;
 mod replay;
 mod reserved_rowids;
 mod rewrites;
+mod scoped;
 mod stable_schema;
 pub mod stages;
 pub mod statement_info;
@@ -57,7 +58,7 @@ use ferrolite_sql_runtime::context;
 use ferrolite_sql_schema::foreign_keys::replace_reinsert;
 use ferrolite_sql_schema::foreign_keys::self_referencing::Tree;
 use ferrolite_sql_schema::{autoincrement, composite_key, create_table_text, without_rowid};
-use ferrolite_sql_syntax::parser::{balance_and_or, schema_text};
+use ferrolite_sql_syntax::parser::{definition, schema_text};
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Schema};
 use limbo_core::{Connection, Func, LimboError, SqliteDialect, Value};
@@ -81,12 +82,10 @@ pub use ferrolite_sql_schema::foreign_keys::mismatch::drop_own as drop_own_forei
 pub use ferrolite_sql_schema::foreign_keys::mismatch::has_mismatch;
 pub use ferrolite_sql_schema::foreign_keys::mismatch::hide as hide_foreign_keys;
 pub use ferrolite_sql_schema::foreign_keys::mismatch::show as show_foreign_keys;
-pub use ferrolite_sql_schema::foreign_keys::parent_affinity::is_internal;
-pub use ferrolite_sql_schema::foreign_keys::parent_affinity::may_miss_children;
+pub use ferrolite_sql_schema::foreign_keys::parent_affinity::{is_internal, may_miss_children};
 pub use ferrolite_sql_schema::foreign_keys::self_referencing::Orphans;
 pub use ferrolite_sql_syntax::ast::description::Described;
-pub use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
-pub use ferrolite_sql_syntax::ast::tables::has_rowid;
+pub use ferrolite_sql_syntax::ast::tables::{has_deferred_actions, has_rowid};
 pub use ferrolite_sql_syntax::expansion::check_stored_views;
 pub(crate) use nested_query::for_virtual_table as compile_nested;
 pub use pipeline::rules;
@@ -95,13 +94,10 @@ pub use recompile::step as step_guarded;
 pub(crate) use replay::replaying;
 pub use stable_schema::with_stable_schema;
 pub use stages::edit_input;
-pub use statement_info::StatementInfo;
-pub use statement_info::with_context;
-pub use stored_ast::after_change;
-pub use stored_ast::correct_tables;
-pub use stored_ast::on_open;
-pub use stored_ast::rewritten_table;
-pub use stored_ast::with_string_literals;
+pub use statement_info::{StatementInfo, with_context};
+pub use stored_ast::{
+    after_change, correct_tables, on_open, rewritten_table, with_string_literals,
+};
 pub(crate) use temporary_reload::edited;
 pub use temporary_schema::before_emptying as before_emptying_temporary;
 pub use temporary_schema::private_schema;
@@ -126,23 +122,16 @@ pub struct Dialect;
 /// Returns the tables that a client's statement may write to, if it
 /// [may violate a foreign key only temporarily](replace_reinsert::may_resolve_violation).
 pub fn may_resolve_violation(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
-    match balance_and_or::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) => replace_reinsert::may_resolve_violation(
-            &client.schema_of_target(&stmt),
-            &stmt,
-            client.connection.get_auto_commit(),
-        ),
-        _ => None,
-    }
+    let stmt = definition(sql)?;
+    let schema = client.schema_of_target(&stmt);
+    replace_reinsert::may_resolve_violation(&schema, &stmt, client.connection.get_auto_commit())
 }
 
 /// Returns the tables that a client's statement may write to, if it [may violate](replace_reinsert::may_violate) a
 /// foreign key.
 pub fn may_violate(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
-    match balance_and_or::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) => replace_reinsert::may_violate(&client.schema_of_target(&stmt), &stmt),
-        _ => None,
-    }
+    let stmt = definition(sql)?;
+    replace_reinsert::may_violate(&client.schema_of_target(&stmt), &stmt)
 }
 
 /// Runs `act` [without the foreign keys](Tree::without_keys) of a self-referencing table.
@@ -183,21 +172,6 @@ fn adjust<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo
     match client.reserves_rowids.load(Ordering::Relaxed) {
         true => reserved_rowids::add(statement),
         false => Ok(statement),
-    }
-}
-
-impl Dialect {
-    fn format_from_ast(
-        &self,
-        input: &str,
-        name: &QualifiedName,
-        body: &CreateTableBody,
-    ) -> Result<String> {
-        let mut body = body.clone();
-        if Scanner::new(input).any(|word| word.is("autoincrement")) {
-            autoincrement::put_back(&mut body);
-        }
-        limbo_core::Dialect::format_table_sql(&SqliteDialect, input, name, &body)
     }
 }
 
@@ -256,8 +230,14 @@ impl limbo_core::Dialect for Dialect {
         // not read the text back, the text is generated from the AST.
         let kept = schema_text::kept(input).filter(|_| !is_without_rowid(body));
         let kept = kept.and_then(|text| create_table_text::kept_as(&text, None).ok()?);
-        let kept = kept.filter(|text| stored_ast::table(text, 1).is_ok());
-        kept.map_or_else(|| self.format_from_ast(input, name, body), Ok)
+        if let Some(text) = kept.filter(|text| stored_ast::table(text, 1).is_ok()) {
+            return Ok(text);
+        }
+        let mut body = body.clone();
+        if Scanner::new(input).any(|word| word.is("autoincrement")) {
+            autoincrement::put_back(&mut body);
+        }
+        SqliteDialect.format_table_sql(input, name, &body)
     }
 
     fn format_rewritten_table_sql(&self, stmt: &Stmt) -> Result<String> {

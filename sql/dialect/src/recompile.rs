@@ -25,6 +25,7 @@ use turso_parser::ast::Cmd;
 
 use super::StatementInfo;
 use crate::ddl::Definition;
+use crate::scoped::Scoped;
 
 /// The engine's own limit on recompilations in one step.
 const MAX_ATTEMPTS: usize = 50;
@@ -32,15 +33,6 @@ const MAX_ATTEMPTS: usize = 50;
 thread_local! {
     /// The address of the text of the statement that is being stepped, and its number of parameters.
     static STEPPING: Cell<Option<(usize, usize)>> = const { Cell::new(None) };
-}
-
-/// Restores [`STEPPING`], also when the engine panics.
-struct Restore(Option<(usize, usize)>);
-
-impl Drop for Restore {
-    fn drop(&mut self) {
-        STEPPING.set(self.0);
-    }
 }
 
 /// Returns the query for the parameters if `sql` is the text of the statement that is being stepped.
@@ -75,7 +67,7 @@ pub fn step(
         let is_reader = !program.write_databases.get(MAIN_DB_ID) && !pager.holds_write_lock();
         let of_snapshot =
             (is_reader && pager.holds_read_lock()).then(|| client.connection.current_schema());
-        let restore = Restore(STEPPING.replace(Some((text, count))));
+        let restore = Scoped::set(&STEPPING, Some((text, count)));
         // The pipeline does not run for this text, so there is no result to collect.
         let stepped = client.enter(text, || statement.step());
         drop(restore);

@@ -8,16 +8,19 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use ferrolite_sql_functions as functions;
+use ferrolite_sql_functions::refuse;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::functions::{Function, FunctionSet};
 use ferrolite_sql_runtime::context::temporary::Schemas;
+use ferrolite_sql_schema::foreign_keys::all_keys;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use ferrolite_sql_syntax::ast::{patterns, tables};
 use ferrolite_sql_text::lexer::Scanner;
-use limbo_core::LimboError;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{CreateTableBody, Expr, LikeOperator, Name, Stmt, UnaryOperator};
+
+use crate::scoped::Scoped;
 
 /// A function whose name is this and a further word declares a collation.
 const COLLATE: &str = "collate ";
@@ -29,15 +32,7 @@ thread_local! {
 
 /// Runs `compile`. Replacements apply only if it compiles what the client has written, and not a statement of the dialect.
 pub fn compiling<T>(is_of_client: bool, compile: impl FnOnce() -> T) -> T {
-    struct Restore(bool);
-
-    impl Drop for Restore {
-        fn drop(&mut self) {
-            IS_OF_CLIENT.set(self.0);
-        }
-    }
-
-    let _restore = Restore(IS_OF_CLIENT.replace(is_of_client));
+    let _restore = Scoped::set(&IS_OF_CLIENT, is_of_client);
     compile()
 }
 
@@ -95,18 +90,18 @@ impl Replaced<'_> {
         let named = pairs.clone().filter(|it| it.0.is("COLLATE"));
         let mut collations = named.map(|it| it.1.inner()).chain(["binary"]);
         if let Some(name) = collations.find(|it| self.find(&format!("{COLLATE}{it}")).is_some()) {
-            return Err(LimboError::ParseError(format!(
+            return refuse(format!(
                 "no such collation sequence: {name} belongs to this connection, and cannot run; \
                  sort and compare by the result of a function instead"
-            )));
+            ));
         }
         let calls = pairs.filter(|it| it.1.is("(") || it.0.is_any(&OPERATORS));
         let mut calls = calls.filter_map(|it| self.find(it.0.inner()));
         match shared.and_then(|place| Some((place, calls.next()?.name()))) {
-            Some((place, name)) => Err(LimboError::ParseError(format!(
+            Some((place, name)) => refuse(format!(
                 "{name}() of this connection cannot replace the built-in function in {place}; \
                  give it another name, or remove it from the connection"
-            ))),
+            )),
             None => Ok(()),
         }
     }
@@ -144,12 +139,9 @@ impl Replaced<'_> {
                     self.check(&view.sql, Some(&format!("the view {name} of a write")))?;
                     pending.extend(words(&view.sql));
                 }
-                let children = schema.tables(MAIN).filter_map(|it| it.btree());
-                let children = children.filter(|child| {
-                    let mut keys = child.foreign_keys.iter();
-                    keys.any(|it| it.parent_table.eq_ignore_ascii_case(&name))
-                });
-                pending.extend(children.map(|it| it.name.to_ascii_lowercase()));
+                let keys = all_keys(schema)
+                    .filter(|(_, key)| key.parent_table.eq_ignore_ascii_case(&name));
+                pending.extend(keys.map(|(child, _)| child.name.to_ascii_lowercase()));
             }
         }
         Ok(())

@@ -10,23 +10,15 @@ use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{Cmd, Stmt};
 
 use super::stages;
+use crate::scoped::Scoped;
 
 thread_local! {
     static IS_REPLAYING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Restores [`IS_REPLAYING`], also when the engine panics.
-struct Restore(bool);
-
-impl Drop for Restore {
-    fn drop(&mut self) {
-        IS_REPLAYING.set(self.0);
-    }
-}
-
 /// Runs `act`, in which the engine compiles stored definitions.
 pub(crate) fn replaying<T>(act: impl FnOnce() -> T) -> T {
-    let _restore = Restore(IS_REPLAYING.replace(true));
+    let _restore = Scoped::set(&IS_REPLAYING, true);
     act()
 }
 

@@ -12,10 +12,11 @@ use ferrolite_sql_bytecode::assembler::assemble;
 use ferrolite_sql_bytecode::instructions::{copy, copy_at, numbered, table_of};
 use ferrolite_sql_bytecode::programs::{self, Handle, at, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, native};
+use ferrolite_sql_functions::edit_programs;
 use ferrolite_sql_runtime::engine::inputs;
 use ferrolite_sql_runtime::engine::rowids::TableKey;
 use ferrolite_sql_runtime::transaction::INFALLIBLE_FUNCTION;
-use limbo_core::{Connection, MAIN_DB_ID, QueryMode, Value};
+use limbo_core::{Connection, MAIN_DB_ID, Value};
 
 use super::Result;
 
@@ -33,21 +34,10 @@ struct Site {
 }
 
 pub(crate) fn add<S: Handle>(statement: S) -> Result<S> {
-    let program = statement.get().get_program();
-    let connection = Arc::clone(&program.connection);
-    if statement.get().get_query_mode() != QueryMode::Normal
-        || !programs::any(program.prepared(), &|it| sites(it).next().is_some())
-    {
-        return Ok(statement);
-    }
-    programs::with_program(statement, |mut program| {
-        programs::edit_all(&mut program, &mut |program| {
-            let sites: Vec<_> = sites(program).collect();
-            sites
-                .iter()
-                .try_for_each(|it| it.edit(program, &connection))
-        })?;
-        Ok(program)
+    let is_needed = |program: &PreparedProgram, _: &Connection| sites(program).next().is_some();
+    edit_programs(statement, is_needed, |program, connection| {
+        let sites: Vec<_> = sites(program).collect();
+        sites.iter().try_for_each(|it| it.edit(program, connection))
     })
 }
 
@@ -72,13 +62,7 @@ fn sites(program: &PreparedProgram) -> impl Iterator<Item = Site> {
 
 impl Site {
     fn edit(&self, program: &mut PreparedProgram, connection: &Arc<Connection>) -> Result<()> {
-        let Self {
-            address,
-            cursor,
-            key,
-            table,
-            ..
-        } = *self;
+        let (address, cursor, key, table) = (self.address, self.cursor, self.key, self.table);
         let other = programs::allocate(program, 1);
         let choose = native::call(
             connection,

@@ -10,6 +10,7 @@ use ferrolite_sql_schema::foreign_keys::self_referencing::Tree;
 use ferrolite_sql_syntax::ast::description::Described;
 
 use crate::ddl::Definition;
+use crate::scoped::Scoped;
 
 thread_local! {
     /// The result of the last run of the pipeline within [`with_context`].
@@ -43,22 +44,13 @@ pub struct StatementInfo {
     pub has_virtual_tables: bool,
 }
 
-/// Restores the result of the enclosing call, also when the engine panics.
-struct Restore(Option<StatementInfo>);
-
-impl Drop for Restore {
-    fn drop(&mut self) {
-        REPORTED.set(self.0.take());
-    }
-}
-
 /// Like [`SessionContext::enter`], and also returns the [`StatementInfo`] if the engine parsed the text.
 pub fn with_context<T>(
     client: &Arc<SessionContext>,
     text: usize,
     act: impl FnOnce() -> T,
 ) -> (T, Option<StatementInfo>) {
-    let _restore = Restore(REPORTED.take());
+    let _restore = Scoped::set(&REPORTED, None);
     let result = client.enter(text, act);
     (result, REPORTED.take())
 }

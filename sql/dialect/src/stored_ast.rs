@@ -22,14 +22,13 @@ use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_runtime::virtual_tables::{self, stand_in};
 use ferrolite_sql_schema::foreign_keys::{defer_pragma, parent_affinity};
+use ferrolite_sql_schema::table_syntax;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::triggers;
 use ferrolite_sql_syntax::ast::visit::{self, Result};
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, SqliteDialect};
-use turso_parser::ast::{
-    ColumnConstraint, CreateTableBody, Expr, Name, QualifiedName, SortedColumn, Stmt,
-};
+use turso_parser::ast::{ColumnConstraint, Expr, Name, QualifiedName, SortedColumn, Stmt};
 
 use super::changed_objects::Affected;
 use super::{stages, trigger_bodies};
@@ -97,10 +96,7 @@ pub fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
 /// Returns the default values of a CREATE TABLE.
 fn defaults(stmt: &mut Stmt) -> impl Iterator<Item = &mut Expr> {
     let columns = match stmt {
-        Stmt::CreateTable {
-            body: CreateTableBody::ColumnsAndConstraints { columns, .. },
-            ..
-        } => columns.as_mut_slice(),
+        Stmt::CreateTable { body, .. } => table_syntax::parts_mut(body).0,
         _ => &mut [],
     };
     let constraints = columns.iter_mut().flat_map(|it| &mut it.constraints);

@@ -23,7 +23,7 @@ use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_runtime::virtual_tables::{self, State, stand_in};
 use ferrolite_sql_schema::footprint;
-use ferrolite_sql_schema::foreign_keys::{defer_pragma, mismatch, parent_affinity};
+use ferrolite_sql_schema::foreign_keys::{all_keys, defer_pragma, mismatch, parent_affinity};
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser::unresolved_view;
 use ferrolite_sql_syntax::stage::rewrite::Validity;
@@ -157,11 +157,7 @@ pub(crate) fn reload(client: &SessionContext, views: &[String]) -> Result {
 
 /// Makes the engine reload the temporary triggers, if there are any, before the next write.
 pub(crate) fn invalidate_triggers(client: &SessionContext) -> Result {
-    refresh_copy(
-        &client.temporary,
-        &client.connection,
-        &instead_of_ddl::nothing(),
-    )?;
+    refresh_copy(client, &instead_of_ddl::nothing())?;
     let own = client.temporary.schema();
     if own.is_some_and(|own| own.triggers(MAIN).next().is_some()) {
         let mut loaded = client.temporary.loaded();
@@ -172,13 +168,10 @@ pub(crate) fn invalidate_triggers(client: &SessionContext) -> Result {
 }
 
 fn keys(own: &Schema, is_selected: impl Fn(&BTreeTable, &ForeignKey) -> bool) -> Vec<KeyId> {
-    let mut selected = Vec::new();
-    for table in own.tables(MAIN).filter_map(|table| table.btree()) {
-        let keys = table.foreign_keys.iter();
-        let keys = keys.filter(|key| is_selected(&table, key));
-        selected.extend(keys.map(|key| (table.name.clone(), key.decl_order)));
-    }
-    selected
+    all_keys(own)
+        .filter(|(child, key)| is_selected(child, key))
+        .map(|(child, key)| (child.name.clone(), key.decl_order))
+        .collect()
 }
 
 /// Returns the foreign keys that refer to a table but not to one of its unique keys.
@@ -198,7 +191,7 @@ fn for_writes(
     mut hidden_keys: Vec<KeyId>,
 ) -> Result<Corrections> {
     hidden_keys.extend_from_slice(&client.temporary.loaded().hidden_keys);
-    let has_keys = !keys(own, |_, _| true).is_empty();
+    let has_keys = all_keys(own).next().is_some();
     let mut corrections = Corrections {
         hidden_keys,
         defers_keys: has_keys && client.defers_keys(),
@@ -268,12 +261,10 @@ fn with_keys(corrections: &Corrections, own: &Schema) -> Result<Schema> {
             corrections.hidden_keys.contains(&id)
         };
         changed.foreign_keys.retain(|key| !is_hidden(key));
-        for key in changed
-            .foreign_keys
-            .iter_mut()
-            .filter(|_| corrections.defers_keys)
-        {
-            *key = Arc::new(defer_pragma::deferred(key, corrections.lifts_restrict));
+        if corrections.defers_keys {
+            for key in &mut changed.foreign_keys {
+                *key = Arc::new(defer_pragma::deferred(key, corrections.lifts_restrict));
+            }
         }
         *table = Arc::new(Table::BTree(Arc::new(changed)));
     }
@@ -297,6 +288,8 @@ fn plan_reload(
         return Ok(reload);
     };
     let mut schema = with_keys(corrections, own)?;
+    let table_of =
+        |schema: &Schema, name: &str| schema.get_btree_table(MAIN, name).ok_or_else(|| lost(name));
     // A trigger is on a permanent table unless a temporary one of that name existed before it.
     let mut older = Vec::new();
     for row in rows {
@@ -314,11 +307,7 @@ fn plan_reload(
             }
             ("table", _) => {
                 older.push(name);
-                reload.table(
-                    schema
-                        .get_btree_table(MAIN, name)
-                        .ok_or_else(|| lost(name))?,
-                );
+                reload.table(table_of(&schema, name)?);
             }
             ("index", sql) => {
                 reload.index(name, table, root_page.as_int().unwrap_or_default(), sql);
@@ -358,11 +347,7 @@ fn plan_reload(
         let columns = view_columns::of(schemas.visible(), "temp", view);
         instead_of_triggers::add_stand_ins(&mut schema, view, &columns)?;
         for name in instead_of_triggers::stand_ins(&view.name) {
-            reload.table(
-                schema
-                    .get_btree_table(MAIN, &name)
-                    .ok_or_else(|| lost(&name))?,
-            );
+            reload.table(table_of(&schema, &name)?);
             let triggers = schema.take_triggers(MAIN, &name).unwrap_or_default();
             for trigger in triggers.iter().rev() {
                 add_trigger(corrections, &mut reload, trigger, false);
@@ -457,11 +442,8 @@ fn writes_header(stmt: &Stmt) -> bool {
 }
 
 /// Updates the copy before `stmt` is compiled.
-pub(crate) fn refresh_copy(
-    temporary: &Temporary,
-    connection: &Arc<Connection>,
-    stmt: &Stmt,
-) -> Result {
+pub(crate) fn refresh_copy(client: &SessionContext, stmt: &Stmt) -> Result {
+    let (temporary, connection) = (&client.temporary, &client.connection);
     if !temporary.is_used.load(Ordering::Relaxed) {
         if creates(stmt) || writes_header(stmt) {
             ferrolite_sql_runtime::engine::temporary_encryption::enable(connection)?;

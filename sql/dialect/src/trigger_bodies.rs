@@ -44,24 +44,16 @@ pub(crate) fn rewritten(
     schema: &Schema,
     trace: Option<&Trace>,
 ) -> Option<Trigger> {
-    let written = as_written(trigger)?;
+    let mut trigger = as_written(trigger)?;
     let scope = scope(schema, &trigger.table_name, &trigger.event);
     let rewrite = |stmt: &mut Stmt| super::stages::for_schema(stmt, &scope, trace);
-    let commands = written.commands.iter().cloned();
+    let commands = trigger.commands.iter().cloned();
     let commands: Option<Vec<_>> = commands.map(|one| as_statement(one, rewrite)).collect();
-    let when_clause = written.when_clause.clone().map(|one| when(one, rewrite));
-    Some(match (commands, when_clause) {
-        (Some(commands), None) => Trigger {
-            commands,
-            ..written
-        },
-        (Some(commands), Some(Some(when))) => Trigger {
-            commands,
-            when_clause: Some(when),
-            ..written
-        },
-        _ => written,
-    })
+    let when_clause = trigger.when_clause.clone().map(|one| when(one, rewrite));
+    if let (Some(commands), None | Some(Some(_))) = (commands, &when_clause) {
+        (trigger.commands, trigger.when_clause) = (commands, when_clause.flatten());
+    }
+    Some(trigger)
 }
 
 /// Whether two triggers have the same name and ASTs.

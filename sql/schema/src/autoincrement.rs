@@ -20,17 +20,11 @@ use limbo_core::schema::{
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, Stmt, TableConstraint, Update};
 
 use super::sqlite_sequence::Counter;
+use super::table_syntax::parts_mut;
 
 /// Returns the AUTOINCREMENT flag of each PRIMARY KEY clause.
 fn words(body: &mut CreateTableBody) -> impl Iterator<Item = &mut bool> {
-    let (columns, constraints) = match body {
-        CreateTableBody::ColumnsAndConstraints {
-            columns,
-            constraints,
-            ..
-        } => (columns.as_mut_slice(), constraints.as_mut_slice()),
-        CreateTableBody::AsSelect(_) => Default::default(),
-    };
+    let (columns, constraints) = parts_mut(body);
     let of_columns = columns
         .iter_mut()
         .flat_map(|column| &mut column.constraints);
@@ -47,12 +41,17 @@ fn words(body: &mut CreateTableBody) -> impl Iterator<Item = &mut bool> {
     of_columns.chain(of_table)
 }
 
+/// Whether a table has the keyword.
+pub fn is_declared(body: &mut CreateTableBody) -> bool {
+    words(body).any(|word| *word)
+}
+
 /// Removes the keyword from a CREATE TABLE if it is valid there. Returns whether it did.
 pub fn take(stmt: &mut Stmt) -> Result<bool> {
     let Stmt::CreateTable { tbl_name, body, .. } = stmt else {
         return Ok(false);
     };
-    if !words(body).any(|word| *word) {
+    if !is_declared(body) {
         return Ok(false);
     }
     let table = BTreeTable::from_create_table_ast(tbl_name, body, 0, false)?;

@@ -66,7 +66,12 @@ pub fn kept_as(sql: &str, name: Option<&str>) -> Result<Option<String>> {
     let Some(table) = TableText::of(sql) else {
         return Ok(None);
     };
-    let mut edits = edits(&table)?;
+    let mut edits = Edits::default();
+    without_rowid::edit(&table, &mut edits)?;
+    stored_columns::edit(&table, &mut edits);
+    rowid_type::edit(&table, &mut edits);
+    array_types::edit(&table, &mut edits);
+    constraint_syntax::edit(&table, &mut edits);
     if let Some(name) = name {
         let name = literal::identifier(name);
         edits.replace(table.name.start..table.name.end(), name);
@@ -89,16 +94,6 @@ fn with_edit(sql: &str, edit: fn(&TableText<'_>, &mut Edits)) -> Option<String> 
     let mut edits = Edits::default();
     edit(&TableText::of(sql)?, &mut edits);
     Some(edits.apply(sql))
-}
-
-fn edits(table: &TableText<'_>) -> Result<Edits> {
-    let mut edits = Edits::default();
-    without_rowid::edit(table, &mut edits)?;
-    stored_columns::edit(table, &mut edits);
-    rowid_type::edit(table, &mut edits);
-    array_types::edit(table, &mut edits);
-    constraint_syntax::edit(table, &mut edits);
-    Ok(edits)
 }
 
 fn has_word(sql: &str, word: &str) -> bool {
@@ -181,9 +176,16 @@ impl<'t> TableText<'t> {
         self.text.get(range).unwrap_or_default()
     }
 
-    fn is_strict(&self) -> bool {
+    fn has_option(&self, keyword: &str) -> bool {
         let mut options = self.options.iter().flat_map(Part::outer);
-        options.any(|word| word.is("strict"))
+        options.any(|word| word.is(keyword))
+    }
+
+    /// Returns the definition of the column that a token names.
+    pub(crate) fn column(&self, name: &Word<'_>) -> Option<&Part<'t>> {
+        let is_it = |first: &Word<'_>| first.value().eq_ignore_ascii_case(&name.value());
+        let mut columns = self.columns.iter();
+        columns.find(|column| column.outer().next().is_some_and(is_it))
     }
 
     /// Parses a CREATE TABLE. Returns `None` for other statements and for CREATE TABLE … AS.
@@ -228,8 +230,7 @@ impl<'t> TableText<'t> {
 
 fn is_constraint(part: &Part<'_>) -> bool {
     let begins = ["constraint", "primary", "unique", "check", "foreign"];
-    let first = part.0.first();
-    first.is_some_and(|first| begins.iter().any(|begin| first.is(begin)))
+    part.0.first().is_some_and(|first| first.is_any(&begins))
 }
 
 /// Returns the elements up to the parenthesis that closes the list, or to the end of the statement, and the offset of

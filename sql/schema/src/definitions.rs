@@ -16,11 +16,11 @@ mod functions;
 mod syntax;
 mod tables;
 
+use ferrolite_sql_functions::refuse;
 use ferrolite_sql_syntax::ast::patterns::boolean_word;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser::{definition, schema_text};
 use ferrolite_sql_text::lexer::Scanner;
-use limbo_core::LimboError;
 use turso_parser::ast::{CreateTableBody, Expr, QualifiedName, SortedColumn, Stmt};
 
 /// SQLite's limit on the columns of a table or an index.
@@ -114,10 +114,6 @@ fn check_definition(stmt: &Stmt, sql: &str, is_temporary: bool) -> Result {
     }
 }
 
-fn refuse<T>(message: impl Into<String>) -> Result<T> {
-    Err(LimboError::ParseError(message.into()))
-}
-
 fn is_in_temp(name: &QualifiedName) -> bool {
     let namespace = name.namespace.as_ref();
     namespace.is_some_and(|namespace| namespace.as_str().eq_ignore_ascii_case("temp"))
@@ -138,10 +134,10 @@ fn without_nulls_order(columns: &[SortedColumn]) -> Result {
 /// Rejects TRUE or FALSE in a definition if `is_column` holds for the word.
 pub fn check_boolean_word(expr: &Expr, is_column: impl Fn(&str) -> bool) -> Result {
     match boolean_word(expr).filter(|word| is_column(word)) {
-        Some(word) => Err(LimboError::ParseError(format!(
+        Some(word) => refuse(format!(
             "unquoted {word} is not supported in a CHECK, generated column or index of a table that has a column of \
              that name; write \"{word}\" for the column, or a number for the constant"
-        ))),
+        )),
         None => Ok(()),
     }
 }

@@ -7,12 +7,12 @@
 //! The engine keeps the first key, and discards the others together with their clauses. The clause is added to the table
 //! that the engine has built; the text remains as written.
 
-use ferrolite_sql_syntax::ast::properties::without_collation;
-use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::BTreeTable;
 use turso_parser::ast::{
-    ColumnConstraint, CreateTableBody, Expr, Literal, ResolveType, SortedColumn, TableConstraint,
+    ColumnConstraint, CreateTableBody, ResolveType, SortedColumn, TableConstraint,
 };
+
+use super::table_syntax::{key_column, parts};
 
 /// A key that declares a conflict clause.
 struct Key {
@@ -38,14 +38,7 @@ pub fn merge_clauses(table: &mut BTreeTable, body: &CreateTableBody) {
 }
 
 fn keys(body: &CreateTableBody) -> Vec<Key> {
-    let CreateTableBody::ColumnsAndConstraints {
-        columns,
-        constraints,
-        ..
-    } = body
-    else {
-        return Vec::new();
-    };
+    let (columns, constraints) = parts(body);
     let of_columns = columns.iter().flat_map(|column| {
         column.constraints.iter().filter_map(|own| {
             let (is_primary, clause) = match own.constraint {
@@ -82,9 +75,5 @@ fn keys(body: &CreateTableBody) -> Vec<Key> {
 }
 
 fn name(term: &SortedColumn) -> Option<String> {
-    match without_collation(&term.expr) {
-        Expr::Id(name) | Expr::Name(name) => Some(name.as_str().to_owned()),
-        Expr::Literal(Literal::String(name)) => Some(Scanner::new(name).next()?.value().into()),
-        _ => None,
-    }
+    key_column(&term.expr).map(Into::into)
 }

@@ -19,6 +19,7 @@ pub mod null_rowid_alias;
 pub mod schema_rows;
 pub mod sqlite_sequence;
 pub mod stored_columns;
+pub mod table_syntax;
 pub mod temporary_tables;
 pub mod vector_index;
 pub mod without_rowid;

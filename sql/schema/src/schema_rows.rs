@@ -10,7 +10,7 @@ use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser::schema_text;
 use ferrolite_sql_text::lexer::Scanner;
-use limbo_core::{Connection, Numeric, Value};
+use limbo_core::{Connection, Statement, Value};
 
 /// A row of `sqlite_schema`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +50,8 @@ impl Row {
     }
 }
 
-fn database(is_temporary: bool) -> &'static str {
+/// The name that qualifies the objects of the main or the temporary schema.
+pub fn database(is_temporary: bool) -> &'static str {
     if is_temporary { "temp" } else { "main" }
 }
 
@@ -68,13 +69,16 @@ pub fn text_value(text: &str) -> Value {
 /// change counters.
 pub fn nested(connection: &Arc<Connection>, sql: &str, values: &[Value]) -> Result {
     let _nested = Nested::part(connection);
+    bound(connection, sql, values)?.run_ignore_rows()
+}
+
+/// Prepares a statement and binds its parameters.
+pub fn bound(connection: &Arc<Connection>, sql: &str, values: &[Value]) -> Result<Statement> {
     let mut statement = connection.prepare(sql)?;
-    for (index, value) in (1..).zip(values) {
-        if let Some(index) = NonZero::new(index) {
-            statement.bind_at(index, value.clone())?;
-        }
+    for (index, value) in (1..).filter_map(NonZero::new).zip(values) {
+        statement.bind_at(index, value.clone())?;
     }
-    statement.run_ignore_rows()
+    Ok(statement)
 }
 
 /// The last rowid of the main or the temporary schema.
@@ -119,26 +123,16 @@ fn read(connection: &Arc<Connection>, is_temporary: bool, last: i64) -> Result<V
         database(is_temporary)
     );
     let rows = connection.prepare(select)?.run_collect_rows()?;
-    let text = |value: &Value| match value {
-        Value::Text(text) => Some(text.as_str().to_owned()),
-        _ => None,
-    };
-    let rows = rows.iter().filter_map(|row| match row.as_slice() {
-        [
-            Value::Numeric(Numeric::Integer(rowid)),
-            kind,
-            name,
-            table,
-            sql,
-        ] => Some(Row {
+    let rows = rows.iter().filter_map(|row| {
+        let text = |column: usize| Some(row.get(column)?.to_text()?.to_owned());
+        Some(Row {
             is_temporary,
-            rowid: *rowid,
-            kind: text(kind)?,
-            name: text(name)?,
-            table: text(table)?,
-            sql: text(sql),
-        }),
-        _ => None,
+            rowid: row.first()?.as_int()?,
+            kind: text(1)?,
+            name: text(2)?,
+            table: text(3)?,
+            sql: text(4),
+        })
     });
     Ok(rows.collect())
 }
@@ -160,13 +154,9 @@ pub fn table_name(connection: &Arc<Connection>, index: &Row) -> Result<Option<St
         "SELECT name FROM {}.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE",
         index.database()
     );
-    let mut statement = connection.prepare(select)?;
-    statement.bind_at(NonZero::<usize>::MIN, text_value(&index.table))?;
-    let rows = statement.run_collect_rows()?;
-    Ok(rows.first().and_then(|row| match row.first()? {
-        Value::Text(name) => Some(name.as_str().to_owned()),
-        _ => None,
-    }))
+    let rows = bound(connection, &select, &[text_value(&index.table)])?.run_collect_rows()?;
+    let name = rows.first().and_then(|row| row.first()?.to_text());
+    Ok(name.map(str::to_owned))
 }
 
 /// Updates the names and the text of a schema row.

@@ -5,7 +5,6 @@
 //! upper-case letters in its name, the counter's name is therefore checked. The check is repeated only if a client has
 //! changed counters directly, or has rolled back the creation of one.
 
-use std::num::NonZero;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,9 +12,9 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{Schema, Sequence, autoincrement_sequence_name};
-use limbo_core::{Connection, LimboError, Value};
+use limbo_core::{Connection, LimboError};
 
-use super::schema_rows::{begun, nested};
+use super::schema_rows::{begun, bound, nested, text_value};
 
 /// The name prefix of the engine's own counter tables, which duplicate `sqlite_sequence`.
 const ENGINE_COUNTER_PREFIX: &str = "__turso_internal_seq___turso_internal_autoincrement_";
@@ -47,30 +46,20 @@ impl Counter {
         if self.seen == now {
             return Ok(());
         }
-        let name = Value::build_text(self.table.clone());
-        let database = self.database;
-        if !has_name(connection, database, &name)? {
+        let (database, name) = (self.database, [text_value(&self.table)]);
+        let select = format!("SELECT 1 FROM {database}.sqlite_sequence WHERE name = ?1");
+        let found = bound(connection, &select, &name)?.run_collect_rows()?;
+        if found.is_empty() {
             let rename = format!(
                 "UPDATE {database}.sqlite_sequence SET name = ?1 WHERE name = ?1 COLLATE NOCASE"
             );
             begun(connection, "BEGIN IMMEDIATE", || {
-                Ok(nested(connection, &rename, &[name])?)
+                Ok(nested(connection, &rename, &name)?)
             })?;
         }
         self.seen = now;
         Ok(())
     }
-}
-
-fn has_name(
-    connection: &Arc<Connection>,
-    database: &str,
-    name: &Value,
-) -> Result<bool, LimboError> {
-    let select = format!("SELECT 1 FROM {database}.sqlite_sequence WHERE name = ?1");
-    let mut select = connection.prepare(select)?;
-    select.bind_at(NonZero::<usize>::MIN, name.clone())?;
-    Ok(!select.run_collect_rows()?.is_empty())
 }
 
 /// Makes the engine remember the name of an AUTOINCREMENT table as it was written; see the

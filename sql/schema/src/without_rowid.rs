@@ -19,7 +19,7 @@
 
 pub mod write_order;
 
-use ferrolite_sql_functions::application;
+use ferrolite_sql_functions::{application, refuse};
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::aggregates::contents;
@@ -27,7 +27,7 @@ use ferrolite_sql_syntax::ast::scope::{self, Scope};
 use ferrolite_sql_syntax::ast::tables::{MARK, has_rowid};
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema, Table};
-use limbo_core::{LimboError, WalkControl, walk_expr_mut};
+use limbo_core::{WalkControl, walk_expr_mut};
 use turso_parser::ast::{
     CreateTableBody, Expr, Indexed, InsertBody, Name, OneSelect, ResultColumn, Select, SelectTable,
     SortOrder, SortedColumn, Stmt, Update,
@@ -58,10 +58,6 @@ fn lacks_rowid(table: &Table) -> bool {
     table.btree().is_some_and(|table| !has_rowid(&table))
 }
 
-fn refuse(message: String) -> LimboError {
-    LimboError::ParseError(message)
-}
-
 /// Edits a WITHOUT ROWID table into an ordinary one.
 pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) -> Result {
     let is_asked = |option: &&Part<'_>| {
@@ -75,13 +71,11 @@ pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) -> Result {
     }
     let Some((part, primary)) = primary_key(table) else {
         let name = table.name.text;
-        return Err(refuse(format!("PRIMARY KEY missing on table {name}")));
+        return refuse(format!("PRIMARY KEY missing on table {name}"));
     };
     let mut words = part.outer().chain(part.inner_from(primary.start));
     if words.any(|word| word.is("autoincrement")) {
-        return Err(refuse(
-            "AUTOINCREMENT not allowed on WITHOUT ROWID tables".to_owned(),
-        ));
+        return refuse("AUTOINCREMENT not allowed on WITHOUT ROWID tables");
     }
     let options = table.options.iter().filter(|option| !is_asked(option));
     let options: Vec<&str> = options.map(|option| table.text(option.range())).collect();
@@ -134,22 +128,11 @@ fn key_columns<'w, 't>(
     part: &'w Part<'t>,
     primary: &Word<'_>,
 ) -> Vec<&'w Part<'t>> {
-    let is_called = |column: &&Part<'_>, name: &str| {
-        let first = column.outer().next();
-        first.is_some_and(|first| first.value().eq_ignore_ascii_case(name))
-    };
-    let columns = table.columns.iter();
-    if let Some(column) = columns.clone().find(|column| std::ptr::eq(*column, part)) {
-        return vec![column];
+    if table.columns.iter().any(|it| std::ptr::eq(it, part)) {
+        return vec![part];
     }
     let names = part.inner_lists(primary.start);
-    names
-        .filter_map(|name| {
-            columns
-                .clone()
-                .find(|column| is_called(column, &name.value()))
-        })
-        .collect()
+    names.filter_map(|name| table.column(name)).collect()
 }
 
 /// Adds NOT NULL to a key column.
@@ -163,10 +146,9 @@ fn not_null(column: &Part<'_>, edits: &mut Edits) {
 /// Keeps the only key column from becoming the rowid. Returns whether it would have.
 fn not_the_rowid(column: &Part<'_>, edits: &mut Edits) -> bool {
     let mut words = column.outer().skip(1);
-    let is_whole = |next: &Word<'_>| AFTER_TYPE.iter().any(|word| next.is(word));
     if let Some(kind) = words.next()
         && kind.value().eq_ignore_ascii_case("integer")
-        && words.next().is_none_or(is_whole)
+        && words.next().is_none_or(|next| next.is_any(&AFTER_TYPE))
     {
         edits.replace(kind.start..kind.end(), "INT");
         return true;
@@ -240,11 +222,11 @@ pub fn check_target(stmt: &Stmt, schema: &Schema) -> Result {
         |table: &Table| lacks_rowid(table) && table.get_column_by_name(&column).is_none();
     match table.filter(|table| has_none(table)) {
         None => Ok(()),
-        Some(table) if matches!(stmt, Stmt::Insert { .. }) => Err(refuse(format!(
+        Some(table) if matches!(stmt, Stmt::Insert { .. }) => refuse(format!(
             "table {} has no column named {column}",
             table.get_name()
-        ))),
-        Some(_) => Err(refuse(format!("no such column: {column}"))),
+        )),
+        Some(_) => refuse(format!("no such column: {column}")),
     }
 }
 
@@ -271,10 +253,10 @@ impl Visitor for NoRowid {
                 *expr = Expr::Qualified(table, name.clone());
             }
             (None, None) if scope.lacks(column) && !scope.is_alias(column) => {
-                return Err(refuse(format!("no such column: {column}")));
+                return refuse(format!("no such column: {column}"));
             }
             (None, Some(table)) => {
-                return Err(refuse(format!("no such column: {table}.{column}")));
+                return refuse(format!("no such column: {table}.{column}"));
             }
             _ => {}
         }
@@ -369,35 +351,34 @@ fn order_query(select: &mut Select, schema: &Schema) {
 /// Whether a result column calls a window function, or an aggregate that concatenates or is the application's.
 fn depends_on_order(column: &mut ResultColumn) -> bool {
     const CONCATENATING: [&str; 4] = ["group_concat", "string_agg", "json_group_", "jsonb_group_"];
-    let ResultColumn::Expr(expr, _) = column else {
-        return false;
-    };
-    let mut found = false;
-    let walked = walk_expr_mut(expr, &mut |expr| {
-        if let Expr::FunctionCall {
+    let found = has_part(column, |expr| {
+        let Expr::FunctionCall {
             name, filter_over, ..
         } = expr
-        {
-            let name = name.as_str().to_ascii_lowercase();
-            found |= filter_over.over_clause.is_some()
-                || CONCATENATING.iter().any(|start| name.starts_with(start))
-                || application::find(&name).is_some_and(|it| it.is_aggregate());
-        }
-        Ok(WalkControl::Continue)
+        else {
+            return false;
+        };
+        let name = name.as_str().to_ascii_lowercase();
+        filter_over.over_clause.is_some()
+            || CONCATENATING.iter().any(|start| name.starts_with(start))
+            || application::find(&name).is_some_and(|it| it.is_aggregate())
     });
-    found && walked.is_ok()
+    found.unwrap_or(false)
 }
 
 /// Whether a result column contains an aggregate.
 fn aggregates(column: &mut ResultColumn) -> bool {
-    let ResultColumn::Expr(expr, _) = column else {
-        return false;
-    };
+    has_part(column, contents::is_aggregate).unwrap_or(true)
+}
+
+/// Whether `test` holds for a part of a result column. Subqueries are not entered, because their aggregates are their own.
+fn has_part(column: &mut ResultColumn, test: fn(&Expr) -> bool) -> Result<bool> {
     let mut found = false;
-    // This traversal does not enter subqueries, whose aggregates are their own.
-    let walked = walk_expr_mut(expr, &mut |expr| {
-        found |= contents::is_aggregate(expr);
-        Ok(WalkControl::Continue)
-    });
-    found || walked.is_err()
+    if let ResultColumn::Expr(expr, _) = column {
+        walk_expr_mut(expr, &mut |expr| {
+            found |= test(expr);
+            Ok(WalkControl::Continue)
+        })?;
+    }
+    Ok(found)
 }

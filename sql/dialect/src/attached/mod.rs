@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use ferrolite_sql_corrections::checks::statements;
 use ferrolite_sql_corrections::workarounds::strict_check_types;
+use ferrolite_sql_functions::refuse;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::attached::{Attachment, Ids, SEPARATOR};
 use ferrolite_sql_runtime::context::temporary::Schemas;
@@ -30,7 +31,6 @@ use ferrolite_sql_schema::definitions;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
-use limbo_core::LimboError;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Literal, ResultColumn, Stmt};
 
@@ -130,8 +130,7 @@ impl<'a> Catalog<'a> {
 pub(crate) fn select_arguments(stmt: &mut Stmt) -> Result {
     let arguments = match stmt {
         Stmt::Attach { key: Some(_), .. } => {
-            let message = "ATTACH with KEY is not supported";
-            return Err(LimboError::ParseError(message.to_owned()));
+            return refuse("ATTACH with KEY is not supported");
         }
         Stmt::Attach { expr, db_name, .. } => vec![expr, db_name],
         Stmt::Detach { name } => vec![name],
@@ -165,6 +164,5 @@ pub(crate) fn prepare_private(stmt: &mut Stmt, sql: &str) -> Result {
 }
 
 fn unsupported<T>(what: &str) -> Result<T> {
-    let message = format!("{what} is not supported in an attached database");
-    Err(LimboError::ParseError(message))
+    refuse(format!("{what} is not supported in an attached database"))
 }

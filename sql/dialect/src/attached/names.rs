@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolite_sql_corrections::compat::expand_in_table::ExpandInTable;
 use ferrolite_sql_functions as functions;
+use ferrolite_sql_functions::refuse;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::attached::{Ids, SEPARATOR, has_relation};
 use ferrolite_sql_runtime::context::temporary::{self};
@@ -21,7 +22,6 @@ use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use ferrolite_sql_syntax::ast::{from_clause, properties};
 use ferrolite_sql_text::literal;
-use limbo_core::LimboError;
 use limbo_core::schema::{Schema, Table};
 use turso_parser::ast::{
     As, Expr, FromClause, Literal, Name, OneSelect, QualifiedName, ResultColumn, Select,
@@ -319,8 +319,8 @@ impl Visitor for SharedNames<'_> {
         matches.sort_by_key(|(distance, _)| *distance);
         match matches.as_slice() {
             [(first, _), (second, _), ..] if first == second => {
-                let message = format!("ambiguous column name: {}.{column}", table.as_str());
-                return Err(LimboError::ParseError(message));
+                let table = table.as_str();
+                return refuse(format!("ambiguous column name: {table}.{column}"));
             }
             [(_, alias), ..] => table.clone_from(alias),
             [] => {}
@@ -349,8 +349,7 @@ impl Visitor for Qualifiers<'_> {
             _ if self.is_view => table.clone(),
             (None, _) => {
                 let name = [written, table, column].map(|it| it.as_str().to_owned());
-                let message = format!("no such column: {}", name.join("."));
-                return Err(LimboError::ParseError(message));
+                return refuse(format!("no such column: {}", name.join(".")));
             }
             // The engine distinguishes `main` from `temp`.
             (_, None) if self.catalog.home.is_none() => return Ok(Descend::No),

@@ -2,11 +2,12 @@
 
 use ferrolite_sql_bytecode::programs::{self, Handle};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
+use ferrolite_sql_functions::refuse;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::transaction;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::{LimboError, TEMP_DB_ID};
+use limbo_core::TEMP_DB_ID;
 
 use super::Usage;
 
@@ -22,8 +23,7 @@ pub(crate) fn check<S: Handle>(session: &SessionContext, statement: S, usage: Us
         ids.any(|id| id > TEMP_DB_ID && (program.is_subprogram || !is_named(id)))
     };
     if program.change_cnt_on && programs::any(program, &reads_unnamed) {
-        let message = "a trigger cannot read an attached database";
-        return Err(LimboError::ParseError(message.to_owned()));
+        return refuse("a trigger cannot read an attached database");
     }
     for attachment in attached.list().iter().filter(|it| !it.is_private()) {
         let Some(id) = attachment.id() else {

@@ -3,12 +3,14 @@
 //! A database of the cluster is read-only. A private one lacks the features that depend on corrections to the engine's
 //! in-memory schema, which the engine does not expose for an attached database.
 
+use ferrolite_sql_functions::refuse;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::attached::{Attachment, has_index, has_relation};
 use ferrolite_sql_runtime::context::temporary::{self};
+use ferrolite_sql_schema::foreign_keys::all_keys;
+use ferrolite_sql_schema::table_syntax;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::LimboError;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     AlterTable, ColumnConstraint, CreateTableBody, Name, QualifiedName, Stmt, Update,
@@ -50,7 +52,7 @@ pub(super) fn qualify(stmt: &mut Stmt, database: &str) {
 
 /// Returns the number of the private database that a statement changes, and makes the target's name unqualified.
 pub(crate) fn resolve(session: &SessionContext, stmt: &mut Stmt) -> Result<Option<usize>> {
-    refresh_copy(&session.temporary, &session.connection, stmt)?;
+    refresh_copy(session, stmt)?;
     let Some(attachment) = find(session, stmt) else {
         return Ok(None);
     };
@@ -69,8 +71,7 @@ pub(crate) fn resolve(session: &SessionContext, stmt: &mut Stmt) -> Result<Optio
         Stmt::Analyze { .. } => return unsupported("ANALYZE"),
         Stmt::Reindex { .. } => return unsupported("REINDEX"),
         _ if temporary::creates(stmt) => {
-            let message = "temporary table name must be unqualified";
-            return Err(LimboError::ParseError(message.to_owned()));
+            return refuse("temporary table name must be unqualified");
         }
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => true,
         _ => false,
@@ -126,9 +127,7 @@ fn find(session: &SessionContext, stmt: &mut Stmt) -> Option<Attachment> {
 }
 
 fn has_generated_not_null(body: &CreateTableBody) -> bool {
-    let CreateTableBody::ColumnsAndConstraints { columns, .. } = body else {
-        return false;
-    };
+    let (columns, _) = table_syntax::parts(body);
     columns.iter().any(|column| {
         let all = || column.constraints.iter().map(|it| &it.constraint);
         all().any(|it| matches!(it, ColumnConstraint::Generated { .. }))
@@ -139,13 +138,12 @@ fn has_generated_not_null(body: &CreateTableBody) -> bool {
 /// Refuses a write to a child or a parent table, and a statement that `drops` a parent.
 fn check_foreign_keys(schema: &Schema, table: &str, drops: bool) -> Result {
     let is_it = |name: &str| name.eq_ignore_ascii_case(table);
-    for child in schema.tables(MAIN).filter_map(|it| it.btree()) {
-        let mut keys = child.foreign_keys.iter();
-        if keys.any(|key| !drops && is_it(&child.name) || is_it(&key.parent_table)) {
-            return Err(LimboError::ParseError(format!(
+    for (child, key) in all_keys(schema) {
+        if !drops && is_it(&child.name) || is_it(&key.parent_table) {
+            return refuse(format!(
                 "cannot change {table}: enforcing foreign keys is not supported in an attached database; use temporary \
                  tables, or PRAGMA foreign_keys = OFF"
-            )));
+            ));
         }
     }
     Ok(())

@@ -22,6 +22,8 @@ mod table_rows;
 use std::sync::Arc;
 
 use ferrolite_sql_corrections::checks::boolean_columns;
+use ferrolite_sql_functions::refuse;
+use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::context::{SessionContext, temporary};
 use ferrolite_sql_runtime::virtual_tables::{self, Hosted};
 use ferrolite_sql_schema::schema_rows::all_rows;
@@ -33,7 +35,7 @@ use limbo_core::LimboError;
 use limbo_core::schema::{Schema, Table, is_system_table};
 use turso_parser::ast::{AlterTableBody, ColumnDefinition, Name, QualifiedName, Stmt};
 
-use super::Result;
+use super::{Result, end_savepoint};
 use editor::Editor;
 
 /// An ALTER TABLE statement. It refers to no schema, so it stays valid while other sessions change theirs.
@@ -61,12 +63,10 @@ enum Change {
         new: String,
         text: String,
     },
-    SetNotNull {
+    /// SET NOT NULL with the text of its clause, or DROP NOT NULL.
+    NotNull {
         column: String,
-        text: String,
-    },
-    DropNotNull {
-        column: String,
+        text: Option<String>,
     },
     AddCheck {
         name: Option<String>,
@@ -155,17 +155,7 @@ impl Alteration {
             let done = self
                 .apply(&editor)
                 .and_then(|()| self.check_indexes(&editor));
-            if !connection.get_auto_commit() {
-                ferrolite_sql_runtime::budget::unstoppable(|| {
-                    if done.is_err() {
-                        ferrolite_sql_runtime::virtual_tables::state::roll_back_to(
-                            connection,
-                            "ferrolite_alter",
-                        )?;
-                    }
-                    connection.execute("RELEASE ferrolite_alter")
-                })?;
-            }
+            budget::unstoppable(|| end_savepoint(connection, "ferrolite_alter", done.is_err()))?;
             done
         });
         connection.set_changes(changes);
@@ -202,20 +192,15 @@ impl Alteration {
             Change::AddColumn { column, text } => columns::add(editor, column, text),
             Change::DropColumn(column) => columns::remove(editor, column.as_str()),
             Change::RedefineColumn { old, new, text } => columns::redefine(editor, old, new, text),
-            Change::SetNotNull { column, text } => {
-                constraints::set_not_null(editor, column, Some(text))
+            Change::NotNull { column, text } => {
+                constraints::set_not_null(editor, column, text.as_deref())
             }
-            Change::DropNotNull { column } => constraints::set_not_null(editor, column, None),
             Change::AddCheck { name, text } => {
                 constraints::add_check(editor, name.as_deref(), text)
             }
             Change::DropConstraint { name } => constraints::remove(editor, name),
         }
     }
-}
-
-fn refuse<T>(message: impl Into<String>) -> Result<T> {
-    Err(LimboError::ParseError(message.into()))
 }
 
 fn incomplete() -> LimboError {

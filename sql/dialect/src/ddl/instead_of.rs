@@ -1,36 +1,29 @@
 //! Execution of [DDL for INSTEAD OF triggers](ferrolite_sql_corrections::compat::instead_of_ddl).
 
-use std::num::NonZero;
 use std::sync::Arc;
 
 use ferrolite_sql_corrections::compat::instead_of_ddl::{Change, ViewTriggers, is_new};
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::transaction::Nested;
-use ferrolite_sql_schema::schema_rows;
+use ferrolite_sql_schema::schema_rows::{self, bound, database, text_value};
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
-use limbo_core::{Connection, Value};
+use limbo_core::Connection;
 
 fn insert(connection: &Arc<Connection>, database: &str, texts: [&str; 3]) -> Result {
-    let mut insert = {
-        // Only a nested statement may write to this table.
-        let _nested = Nested::part(connection);
-        connection.prepare(format!(
-            "INSERT INTO {database}.sqlite_schema(type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)",
-        ))?
-    };
-    for (index, text) in (1..).zip(texts) {
-        if let Some(index) = NonZero::new(index) {
-            insert.bind_at(index, Value::build_text(text.to_owned()))?;
-        }
-    }
+    let sql = format!(
+        "INSERT INTO {database}.sqlite_schema(type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)"
+    );
+    // Only a nested statement may write to this table.
+    let nested = Nested::part(connection);
+    let mut insert = bound(connection, &sql, &texts.map(text_value))?;
+    drop(nested);
     insert.run_ignore_rows()
 }
 
 /// Applies the change in the open transaction.
 pub fn run(definition: &ViewTriggers, client: &SessionContext) -> Result {
     let connection = &client.connection;
-    let database = |is_temporary| if is_temporary { "temp" } else { "main" };
     match &definition.change {
         Change::Create {
             name,

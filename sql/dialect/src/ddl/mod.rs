@@ -24,20 +24,22 @@ use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::context::{SessionContext, temporary};
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::step::Step;
+use ferrolite_sql_runtime::virtual_tables::state::roll_back_to;
 use ferrolite_sql_schema::schema_rows::{
     self, Row, begun, has_counters, last_row, nested, put, remove, table_name, temporary_rows,
 };
-use ferrolite_sql_schema::sqlite_sequence;
+use ferrolite_sql_schema::{autoincrement, sqlite_sequence};
 use ferrolite_sql_syntax::parser::schema_text;
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, LimboError};
-use turso_parser::ast::{ColumnConstraint, CreateTableBody, QualifiedName, Stmt, TableConstraint};
+use limbo_core::{Connection, LimboError, Statement};
+use turso_parser::ast::{QualifiedName, Stmt};
 
 use alter_table::Alteration;
 use new_objects::Loaded;
 
-pub use stored_text::is_equivalent_renamed;
-pub use stored_text::with_string_literals;
+use crate::StatementInfo;
+
+pub use stored_text::{is_equivalent_renamed, with_string_literals};
 
 /// The name prefix of indexes that a constraint creates.
 const AUTOMATIC: &str = "sqlite_autoindex_";
@@ -72,7 +74,7 @@ pub enum Definition {
 impl Definition {
     /// Returns the schema change that a client's statement makes. `sql` is the statement's text, and `schema` holds the
     /// object that it changes.
-    pub(crate) fn of(stmt: &Stmt, sql: &str, schema: &Schema) -> Option<Self> {
+    pub(crate) fn of(stmt: &mut Stmt, sql: &str, schema: &Schema) -> Option<Self> {
         let is_temporary = temporary::database_of(schema) == "temp";
         let create = |name: &QualifiedName, on: Option<&QualifiedName>, counts| {
             Some(Self::Create {
@@ -82,25 +84,24 @@ impl Definition {
                 counts,
             })
         };
+        let dropped = |kind, name: &QualifiedName| Self::Drop {
+            kind,
+            name: name.name.as_str().to_owned(),
+            is_temporary,
+        };
         match stmt {
-            Stmt::CreateTable { tbl_name, body, .. } => create(tbl_name, None, counts(body)),
+            Stmt::CreateTable { tbl_name, body, .. } => {
+                create(tbl_name, None, autoincrement::is_declared(body))
+            }
             Stmt::CreateIndex { idx_name, .. } => create(idx_name, None, false),
             Stmt::CreateView { view_name, .. } => create(view_name, None, false),
             Stmt::CreateTrigger {
                 trigger_name,
                 tbl_name,
                 ..
-            } => create(trigger_name, Some(tbl_name), false),
-            Stmt::DropView { view_name, .. } => Some(Self::Drop {
-                kind: "view",
-                name: view_name.name.as_str().to_owned(),
-                is_temporary,
-            }),
-            Stmt::DropTrigger { trigger_name, .. } => Some(Self::Drop {
-                kind: "trigger",
-                name: trigger_name.name.as_str().to_owned(),
-                is_temporary,
-            }),
+            } => create(trigger_name, Some(&*tbl_name), false),
+            Stmt::DropView { view_name, .. } => Some(dropped("view", view_name)),
+            Stmt::DropTrigger { trigger_name, .. } => Some(dropped("trigger", trigger_name)),
             Stmt::Analyze { .. } => Some(Self::Analyze),
             _ => statistics::Dropped::of(stmt, schema).map(Self::DropAnalyzed),
         }
@@ -274,6 +275,25 @@ fn remember_trigger(connection: &Arc<Connection>, name: &str, text: &str) -> Res
     })
 }
 
+/// Compiles a statement as if the client had sent it.
+fn prepare(client: &Arc<SessionContext>, sql: &str) -> Result<(Statement, StatementInfo)> {
+    let prepare = || client.connection.prepare(sql);
+    let (statement, info) = crate::with_context(client, sql.as_ptr().addr(), prepare);
+    let info = info.unwrap_or_default();
+    Ok((crate::finish(client, statement?, &info)?, info))
+}
+
+/// Ends the savepoint of a change, unless its transaction has ended. A change that has failed is rolled back.
+fn end_savepoint(connection: &Arc<Connection>, name: &str, has_failed: bool) -> Result {
+    if connection.get_auto_commit() {
+        return Ok(());
+    }
+    if has_failed {
+        roll_back_to(connection, name)?;
+    }
+    connection.execute(format!("RELEASE {name}"))
+}
+
 /// Makes the engine reload the main schema after its rows were edited.
 fn reload_with_views(connection: &Arc<Connection>) -> Result {
     schema_rows::reload_schema(connection)?;
@@ -281,25 +301,6 @@ fn reload_with_views(connection: &Arc<Connection>) -> Result {
     let views = views.filter(|row| row.kind == "view");
     let texts = views.filter_map(|row| Some((row.name, row.sql?)));
     crate::remember_views(connection, texts)
-}
-
-/// Returns whether a table has AUTOINCREMENT.
-fn counts(body: &CreateTableBody) -> bool {
-    let CreateTableBody::ColumnsAndConstraints {
-        columns,
-        constraints,
-        ..
-    } = body
-    else {
-        return false;
-    };
-    let mut of_columns = columns.iter().flat_map(|column| &column.constraints);
-    let mut of_table = constraints.iter();
-    of_columns.any(|own| {
-        matches!(own.constraint, ColumnConstraint::PrimaryKey { auto_increment, .. } if auto_increment)
-    }) || of_table.any(|own| {
-        matches!(own.constraint, TableConstraint::PrimaryKey { auto_increment, .. } if auto_increment)
-    })
 }
 
 /// Returns the name that a constraint's index has if its table is named `table`. Other names are returned unchanged.

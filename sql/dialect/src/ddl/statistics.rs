@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_runtime::context::attached::has_index;
 use ferrolite_sql_runtime::context::temporary::{self};
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::transaction::Nested;
@@ -21,6 +22,7 @@ use limbo_core::{Connection, LimboError, Value};
 use turso_parser::ast::Stmt;
 
 use super::Result;
+use crate::scoped::Scoped;
 
 /// The names that have uppercase letters, by their database and their lowercase form.
 type Names = HashMap<(&'static str, String), String>;
@@ -30,19 +32,9 @@ thread_local! {
     static IS_SKIPPED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Resets [`IS_SKIPPED`], also when the engine panics.
-struct Reset;
-
-impl Drop for Reset {
-    fn drop(&mut self) {
-        IS_SKIPPED.set(false);
-    }
-}
-
 /// Runs `connect` so that the new connection does not load the statistics, and therefore shares its schema.
 pub(crate) fn skipping<T>(connect: impl FnOnce() -> T) -> T {
-    IS_SKIPPED.set(true);
-    let _reset = Reset;
+    let _restore = Scoped::set(&IS_SKIPPED, true);
     connect()
 }
 
@@ -164,12 +156,7 @@ impl Dropped {
             }
             Stmt::DropIndex { idx_name, .. } => {
                 let name = idx_name.name.as_str();
-                let mut indexes = schema.indexes(MAIN);
-                (
-                    "idx",
-                    name,
-                    indexes.any(|it| it.name.eq_ignore_ascii_case(name)),
-                )
+                ("idx", name, has_index(schema, name))
             }
             _ => return None,
         };

@@ -1,5 +1,6 @@
 //! The stored text of a definition after a schema change: the original text with minimal edits.
 
+use ferrolite_sql_schema::table_syntax;
 use ferrolite_sql_syntax::parser::schema_text;
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use limbo_core::SqliteDialect;
@@ -88,14 +89,7 @@ fn parsed(text: &str) -> Option<Stmt> {
 }
 
 fn without_sources(body: &mut CreateTableBody) {
-    let CreateTableBody::ColumnsAndConstraints {
-        columns,
-        constraints,
-        ..
-    } = body
-    else {
-        return;
-    };
+    let (columns, constraints) = table_syntax::parts_mut(body);
     let of_columns = columns.iter_mut();
     for own in of_columns.flat_map(|column| &mut column.constraints) {
         if let ColumnConstraint::Check { source, .. } = &mut own.constraint {

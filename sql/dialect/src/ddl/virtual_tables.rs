@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use ferrolite_search::Definition;
 use ferrolite_sql_corrections::compat::instead_of_ddl;
+use ferrolite_sql_functions::refuse;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::context::SessionContext;
@@ -20,7 +21,6 @@ use ferrolite_sql_runtime::virtual_tables::{self, Hosted, loadable_text, module}
 use ferrolite_sql_schema::schema_rows::{self, Row, nested, text_value};
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
-use limbo_core::LimboError;
 use limbo_core::schema::{Schema, is_system_table};
 use turso_parser::ast::{QualifiedName, Stmt};
 
@@ -52,7 +52,7 @@ pub(crate) fn check_target(client: &SessionContext, stmt: &Stmt) -> super::Resul
         _ => return Ok(()),
     };
     match virtual_tables::named(&client.schema_of_target(stmt), name.as_str()) {
-        Some(_) => Err(LimboError::ParseError(message.to_owned())),
+        Some(_) => refuse(message),
         None => Ok(()),
     }
 }
@@ -92,18 +92,14 @@ impl Change {
     }
 
     fn creation(sql: &str, if_not_exists: bool) -> super::Result<Self> {
-        let refuse = |message| Err(LimboError::ParseError(message));
         // EXPLAIN may come first.
         let start = Scanner::new(sql).find(|token| token.is("create"));
         let sql = start.and_then(|it| sql.get(it.start..)).unwrap_or(sql);
         let Some(mut definition) = Definition::parse("main", sql) else {
-            return refuse("incomplete input".to_owned());
+            return refuse("incomplete input");
         };
         let Definition { schema, name, .. } = &definition;
-        if !["main", "temp"]
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(schema))
-        {
+        if !schema.eq_ignore_ascii_case("main") && !schema.eq_ignore_ascii_case("temp") {
             return refuse(format!("unknown database {schema}"));
         }
         if is_system_table(name) {
@@ -142,11 +138,7 @@ impl Change {
             // Reading the rows also brings the engine's schema up to date.
             let mut rows = schema_rows::all_rows(&client.connection)?;
             rows.retain(|row| row.is_temporary == self.is_temporary() && row.kind != "trigger");
-            refresh_copy(
-                &client.temporary,
-                &client.connection,
-                &instead_of_ddl::nothing(),
-            )?;
+            refresh_copy(client, &instead_of_ddl::nothing())?;
             match self {
                 Self::Create {
                     sql, if_not_exists, ..
@@ -269,15 +261,7 @@ impl Change {
         }
         connection.execute("SAVEPOINT ferrolite_virtual")?;
         let done = act();
-        if !connection.get_auto_commit() {
-            if done.is_err() {
-                ferrolite_sql_runtime::virtual_tables::state::roll_back_to(
-                    connection,
-                    "ferrolite_virtual",
-                )?;
-            }
-            connection.execute("RELEASE ferrolite_virtual")?;
-        }
+        super::end_savepoint(connection, "ferrolite_virtual", done.is_err())?;
         done
     }
 }
@@ -320,11 +304,7 @@ pub(super) fn existing_shadows<'r>(
 
 /// Runs a CREATE TABLE or DROP TABLE as if the client had sent it.
 fn execute(client: &Arc<SessionContext>, sql: &str) -> Result {
-    let (statement, info) = crate::with_context(client, sql.as_ptr().addr(), || {
-        client.connection.prepare(sql)
-    });
-    let info = info.unwrap_or_default();
-    let mut statement = crate::finish(client, statement?, &info)?;
+    let (mut statement, info) = super::prepare(client, sql)?;
     let mut run = || {
         let text = statement.get_sql().as_ptr().addr();
         crate::with_context(client, text, || statement.run_ignore_rows()).0?;

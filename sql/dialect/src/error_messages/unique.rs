@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_schema::without_rowid::is_automatic;
 use ferrolite_sql_syntax::parser::schema_text;
 use ferrolite_sql_text::literal;
-use limbo_core::{Connection, Numeric, Value};
+use limbo_core::{Connection, Value};
 
 const START: &str = "UNIQUE constraint failed: ";
 
@@ -20,18 +21,16 @@ pub fn refine(connection: &Arc<Connection>, error: Error) -> Error {
     let Error::Statement { code, message } = &error else {
         return error;
     };
-    match *code {
-        code::CONSTRAINT_UNIQUE => match message.strip_prefix(START) {
-            Some(list) => unique(connection, list).unwrap_or(error),
-            None => error,
-        },
+    let refined = match *code {
+        code::CONSTRAINT_UNIQUE => message
+            .strip_prefix(START)
+            .and_then(|it| unique(connection, it)),
         // The message ends with the column.
-        code::CONSTRAINT_NOTNULL => one_column(connection, *code, message, ": ").unwrap_or(error),
-        code::CONSTRAINT_DATATYPE => {
-            one_column(connection, *code, message, " column ").unwrap_or(error)
-        }
-        _ => error,
-    }
+        code::CONSTRAINT_NOTNULL => one_column(connection, *code, message, ": "),
+        code::CONSTRAINT_DATATYPE => one_column(connection, *code, message, " column "),
+        _ => None,
+    };
+    refined.unwrap_or(error)
 }
 
 fn one_column(
@@ -96,10 +95,7 @@ pub(crate) fn written(connection: &Arc<Connection>, name: &str) -> Option<String
         return None;
     };
     // Older releases stored names in lower case.
-    let in_text = match sql {
-        Value::Text(sql) => schema_text::name(sql.as_str()),
-        _ => None,
-    };
+    let in_text = sql.to_text().and_then(schema_text::name);
     Some(in_text.unwrap_or_else(|| name.as_str().to_owned()))
 }
 
@@ -109,7 +105,7 @@ fn index_of_expressions(connection: &Connection, list: &str) -> Option<String> {
     let mut indexes = schema
         .indexes(MAIN)
         // That of a constraint has only columns, even if they are generated.
-        .filter(|index| !index.name.starts_with("sqlite_autoindex_"))
+        .filter(|index| !is_automatic(index))
         .filter(|index| index.unique && index.columns.iter().any(|column| column.expr.is_some()));
     let found = indexes.find(|index| {
         let names = index.columns.iter().map(|column| column.name.as_str());
@@ -139,15 +135,10 @@ fn named(list: &str) -> Option<(&str, Vec<&str>)> {
 fn primary_key(connection: &Arc<Connection>, table: &str) -> Option<Vec<String>> {
     let sql = format!("PRAGMA table_info({})", literal::identifier(table));
     let rows = connection.prepare(sql).ok()?.run_collect_rows().ok()?;
-    let key = rows.iter().filter_map(|row| match row.as_slice() {
-        [
-            _,
-            Value::Text(name),
-            ..,
-            Value::Numeric(Numeric::Integer(1..)),
-        ] => Some(name.as_str().to_owned()),
-        _ => None,
-    });
+    let key = rows
+        .iter()
+        .filter(|row| matches!(row.last().and_then(Value::as_int), Some(1..)));
+    let key = key.filter_map(|row| Some(row.get(1)?.to_text()?.to_owned()));
     Some(key.collect())
 }
 

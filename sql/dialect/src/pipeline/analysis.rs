@@ -10,7 +10,8 @@ use ferrolite_sql_runtime::rule::Rule;
 use ferrolite_sql_runtime::rule::RuleKind::{
     Check, Compatibility, ForeignKeys, Optimization, Workaround,
 };
-use ferrolite_sql_schema::foreign_keys::{replace_reinsert, self_referencing};
+use ferrolite_sql_schema::foreign_keys::replace_reinsert;
+use ferrolite_sql_schema::foreign_keys::self_referencing::Tree;
 use ferrolite_sql_schema::{autoincrement, definitions};
 use ferrolite_sql_syntax::ast::patterns;
 use ferrolite_sql_syntax::stage::rewrite::Validity;
@@ -43,11 +44,7 @@ pub(crate) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         kind: Workaround,
         applies: |it| it.schema_has.triggers,
         apply: |it| {
-            if !triggers::may_fire(it.stmt, it.schemas) {
-                return Ok(());
-            }
-
-            it.info.corrections.edits.converts_new_row = true;
+            it.info.corrections.edits.converts_new_row |= triggers::may_fire(it.stmt, it.schemas);
             Ok(())
         },
     },
@@ -56,12 +53,10 @@ pub(crate) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         kind: Workaround,
         applies: |it| it.schema_has.triggers,
         apply: |it| {
-            if !triggers::may_fire(it.stmt, it.schemas) {
-                return Ok(());
+            if triggers::may_fire(it.stmt, it.schemas) {
+                let is_observable = triggers::returning_order::is_observable(it.stmt)?;
+                it.info.corrections.edits.returns_before_triggers = is_observable;
             }
-
-            let is_observable = triggers::returning_order::is_observable(it.stmt)?;
-            it.info.corrections.edits.returns_before_triggers = is_observable;
             Ok(())
         },
     },
@@ -106,11 +101,9 @@ pub(crate) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         kind: Optimization,
         applies: |it| it.schema_has.self_references,
         apply: |it| {
-            if it.on_temporary {
-                return Ok(());
+            if !it.on_temporary {
+                it.info.tree = Tree::of(it.stmt, it.target).map(Arc::new);
             }
-
-            it.info.tree = self_referencing::of(it.stmt, it.target);
             Ok(())
         },
     },
@@ -136,12 +129,9 @@ pub(crate) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         kind: Compatibility,
         applies: |it| !patterns::is_dml(it.stmt),
         apply: |it| {
-            if !it.is_run {
-                return Ok(());
+            if it.is_run {
+                it.info.definition = Definition::of(it.stmt, it.parsed, it.target).map(Arc::new);
             }
-
-            let definition = Definition::of(it.stmt, it.parsed, it.target);
-            it.info.definition = definition.map(Arc::new);
             Ok(())
         },
     },

@@ -55,7 +55,7 @@ pub(crate) const PREPARATION: &[Rule<Preparation<'static>>] = &[
         kind: Compatibility,
         applies: |_| true,
         apply: |it| {
-            refresh_copy(&it.session.temporary, &it.session.connection, it.stmt)?;
+            refresh_copy(it.session, it.stmt)?;
             it.on_temporary = it.session.temporary.is_target(it.stmt);
             Ok(())
         },

@@ -89,11 +89,9 @@ pub(crate) const PARSE: &[Rule<Parse<'static>>] = &[
         kind: Compatibility,
         applies: |it| it.result.as_ref().is_err_and(balance_and_or::is_too_deep),
         apply: |it| {
-            if !it.result.as_ref().is_err_and(balance_and_or::is_too_deep) {
-                return Ok(());
-            }
-
-            if let Some(parsed) = balance_and_or::parse_too_deep(it.sql) {
+            if it.result.as_ref().is_err_and(balance_and_or::is_too_deep)
+                && let Some(parsed) = balance_and_or::parse_too_deep(it.sql)
+            {
                 it.result = Ok(parsed);
             }
             Ok(())

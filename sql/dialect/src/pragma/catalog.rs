@@ -6,7 +6,6 @@ use ferrolite_sql_runtime::context::settings::{
     BUSY_TIMEOUT, CASE_SENSITIVE_LIKE, Change, Kind, SETTINGS, Settings, WAL_AUTOCHECKPOINT,
 };
 use ferrolite_sql_runtime::error::Error;
-use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Value};
 
 use super::{Pragma, schema_functions};
@@ -64,13 +63,7 @@ impl FixedValue {
 const OFF: &[&str] = &["0", "off", "no", "false", "none"];
 
 const FIXED: &[Fixed] = &[
-    Fixed {
-        name: "auto_vacuum",
-        is: FixedValue::Number(0),
-        accepts: &[],
-        reports: false,
-        why: "",
-    },
+    Fixed::ignored("auto_vacuum", FixedValue::Number(0)),
     Fixed {
         name: "encoding",
         is: FixedValue::Text("UTF-8"),
@@ -85,34 +78,10 @@ const FIXED: &[Fixed] = &[
         reports: true,
         why: "the databases of a cluster are always in WAL mode",
     },
-    Fixed {
-        name: "locking_mode",
-        is: FixedValue::Text("normal"),
-        accepts: &[],
-        reports: true,
-        why: "",
-    },
-    Fixed {
-        name: MMAP_SIZE,
-        is: FixedValue::Number(0),
-        accepts: &[],
-        reports: true,
-        why: "",
-    },
-    Fixed {
-        name: "optimize",
-        is: FixedValue::Nothing,
-        accepts: &[],
-        reports: true,
-        why: "",
-    },
-    Fixed {
-        name: "page_size",
-        is: FixedValue::PageSize,
-        accepts: &[],
-        reports: false,
-        why: "",
-    },
+    Fixed::answered("locking_mode", FixedValue::Text("normal")),
+    Fixed::answered(MMAP_SIZE, FixedValue::Number(0)),
+    Fixed::answered("optimize", FixedValue::Nothing),
+    Fixed::ignored("page_size", FixedValue::PageSize),
     Fixed {
         name: "secure_delete",
         is: FixedValue::Number(0),
@@ -120,13 +89,8 @@ const FIXED: &[Fixed] = &[
         reports: true,
         why: "deleted data remains in the replicated log until it is compacted",
     },
-    Fixed {
-        name: "synchronous",
-        is: FixedValue::Number(2),
-        accepts: &[],
-        reports: false,
-        why: "commits are always durable on a quorum",
-    },
+    // Commits are always durable on a quorum.
+    Fixed::ignored("synchronous", FixedValue::Number(2)),
     Fixed {
         name: TEMP_STORE_DIRECTORY,
         is: FixedValue::Nothing,
@@ -261,10 +225,7 @@ impl<'a> Plan<'a> {
         if ENGINE_PRAGMAS.contains(&name.as_str()) {
             let text = match value {
                 Some(value) if IN_HEADER.contains(&name.as_str()) => {
-                    let schema = pragma
-                        .schema
-                        .map(|schema| format!("{}.", literal::identifier(schema)));
-                    let schema = schema.unwrap_or_default();
+                    let schema = super::qualifier(pragma.schema);
                     Cow::Owned(format!("PRAGMA {schema}{name} = {}", number_i32(value)))
                 }
                 _ => Cow::Borrowed(sql),
@@ -281,6 +242,25 @@ impl<'a> Plan<'a> {
 }
 
 impl Fixed {
+    /// A PRAGMA that accepts any value, and then returns no row.
+    const fn ignored(name: &'static str, is: FixedValue) -> Self {
+        Self {
+            name,
+            is,
+            accepts: &[],
+            reports: false,
+            why: "",
+        }
+    }
+
+    /// A PRAGMA that accepts any value, and then returns its own.
+    const fn answered(name: &'static str, is: FixedValue) -> Self {
+        Self {
+            reports: true,
+            ..Self::ignored(name, is)
+        }
+    }
+
     fn refuse(&self) -> Error {
         let Self { name, why, .. } = self;
         Error::not_authorized(&format!("setting PRAGMA {name}"), why)

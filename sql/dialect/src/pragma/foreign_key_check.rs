@@ -9,6 +9,9 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_functions::refuse;
+use ferrolite_sql_runtime::context::Result;
+use ferrolite_sql_runtime::context::attached::has_relation;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_runtime::{MAIN, budget, context};
 use ferrolite_sql_schema::foreign_keys::orphan_queries::{orphans_of, temporary_orphans};
@@ -21,8 +24,6 @@ use super::names::References;
 use super::schema_functions::{Arguments, Rows};
 use super::small_children::lacks_orphans;
 use super::stored::Stored;
-
-type Result<T> = std::result::Result<T, LimboError>;
 
 /// Returns the orphans of all tables, or of the requested one.
 pub(super) fn find(connection: &Arc<Connection>, requested: &Arguments) -> Result<Orphans> {
@@ -67,9 +68,7 @@ fn of_temporary(connection: &Arc<Connection>, requested: &Arguments) -> Result<O
         if !is_named {
             return Ok(None);
         }
-        return Err(LimboError::ParseError(format!(
-            "no such table: temp.{name}"
-        )));
+        return refuse(format!("no such table: temp.{name}"));
     }
     let schema = context::current().and_then(|client| client.temporary.schema());
     let mut queries = Vec::new();
@@ -95,19 +94,14 @@ fn of_main(connection: &Arc<Connection>, requested: &Arguments) -> Result<Vec<Qu
     let qualifier = match &requested.schema {
         None => "",
         Some(database) if database.eq_ignore_ascii_case("main") => "main.",
-        Some(other) => return Err(LimboError::ParseError(format!("unknown database {other}"))),
+        Some(other) => return refuse(format!("unknown database {other}")),
     };
     let mut children = Vec::new();
     match &requested.about {
-        Some(name) => match schema.get_table(MAIN, name) {
-            Some(table) => children.extend(table.btree()),
-            None if schema.get_view(MAIN, name).is_some() => {}
-            None => {
-                return Err(LimboError::ParseError(format!(
-                    "no such table: {qualifier}{name}"
-                )));
-            }
-        },
+        Some(name) if has_relation(&schema, name) => {
+            children.extend(schema.get_btree_table(MAIN, name))
+        }
+        Some(name) => return refuse(format!("no such table: {qualifier}{name}")),
         None => {
             let tables = schema.tables(MAIN).filter_map(|table| table.btree());
             children.extend(tables.filter(|table| !table.foreign_keys.is_empty()));

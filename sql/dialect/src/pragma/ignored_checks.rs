@@ -2,8 +2,6 @@
 //!
 //! The engine always reports violations. The jump over each such report is made unconditional.
 
-use std::sync::Arc;
-
 use ferrolite_sql_bytecode::Insn;
 use ferrolite_sql_bytecode::instructions::numbered;
 use ferrolite_sql_bytecode::programs::{self, Handle};
@@ -17,8 +15,7 @@ pub(crate) fn skip<S: Handle>(statement: S) -> Result<S> {
     {
         return Ok(statement);
     }
-    programs::with_program(statement, |mut program| {
-        let edited = Arc::make_mut(&mut program);
+    crate::edited(statement, |edited| {
         let reports = numbered(edited).filter(|(_, it)| {
             matches!(it, Insn::String8 { value, .. } if value.starts_with("CHECK constraint failed in "))
         });
@@ -31,6 +28,6 @@ pub(crate) fn skip<S: Handle>(statement: S) -> Result<S> {
                 _ => Recognition::Failed.require(&"ignore_check_constraints")?,
             }
         }
-        Ok(program)
+        Ok(())
     })
 }

@@ -6,20 +6,19 @@
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::context::temporary::database_of;
 use ferrolite_sql_schema::stored_columns;
 use ferrolite_sql_schema::without_rowid::{is_automatic, is_primary_key, primary_key_columns};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
-use limbo_core::{Connection, LimboError, Value};
+use limbo_core::{Connection, Value};
 use turso_parser::ast::SortOrder;
 
 use super::names::{schema_of, show_indexed};
 use super::schema_functions::Arguments;
 use super::stored::Stored;
-
-type Result<T = ()> = std::result::Result<T, LimboError>;
 
 /// The number of columns of `index_info`. `index_xinfo` has further ones.
 const INFO_COLUMNS: usize = 3;

@@ -7,19 +7,20 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_bytecode::instructions::table_of;
 use ferrolite_sql_bytecode::recognition::Recognition;
-use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram, programs};
+use ferrolite_sql_bytecode::{Insn, PreparedProgram, programs};
 use ferrolite_sql_corrections::compat::instead_of_triggers::is_stand_in;
-use ferrolite_sql_functions::guard_functions;
-use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_functions::{guard_functions, refuse};
+use ferrolite_sql_runtime::context::attached::has_relation;
 use ferrolite_sql_runtime::context::{self, temporary};
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::BTreeTable;
-use limbo_core::{Connection, LimboError, Value};
+use limbo_core::{Connection, Value};
 
-use super::{Pragma, ignored_checks, virtual_tables};
+use super::{Pragma, ignored_checks, names, virtual_tables};
 
 /// The number of problems that are reported by default.
 const MAX_PROBLEMS: usize = 100;
@@ -72,15 +73,14 @@ pub(super) fn run(
         (Some(_), None) => [check("main", None)?, check("temp", None)?].concat(),
         (None, _) => {
             let is = |names: [&str; 2]| names.iter().any(|it| it.eq_ignore_ascii_case(about));
-            let is_temporary_schema = is(["sqlite_temp_schema", "sqlite_temp_master"]);
+            let is_temporary_schema = names::is_temporary_schema(about);
             let is_temporary =
                 is_temporary_schema || own.is_some_and(|own| temporary::defines(&own, about));
             let database = schema.unwrap_or(if is_temporary { "temp" } else { "main" });
             let exists = if database.eq_ignore_ascii_case("temp") {
                 is_temporary
             } else {
-                let main = connection.current_schema();
-                main.get_table(MAIN, about).is_some() || main.get_view(MAIN, about).is_some()
+                has_relation(&connection.current_schema(), about)
             };
             if is([SCHEMA_TABLE, "sqlite_master"]) || exists && is_temporary_schema {
                 check(database, Some(SCHEMA_TABLE))?
@@ -88,8 +88,7 @@ pub(super) fn run(
                 check(database, Some(about))?
             } else {
                 let schema = schema.map(|it| format!("{it}.")).unwrap_or_default();
-                let message = format!("no such table: {schema}{about}");
-                return Err(LimboError::ParseError(message));
+                return refuse(format!("no such table: {schema}{about}"));
             }
         }
     };
@@ -128,11 +127,10 @@ fn problems(
     let sql = format!("PRAGMA {}.{name}({limit})", literal::identifier(database));
     let _nested = Nested::part(connection);
     let statement = ignored_checks::skip(connection.prepare_internal(sql)?)?;
-    let statement = programs::with_program(statement, |mut program| {
-        restrict(Arc::make_mut(&mut program), |it| {
+    let statement = crate::edited(statement, |program| {
+        restrict(program, |it| {
             !is_stand_in(it) && table.is_none_or(|table| table.eq_ignore_ascii_case(&it.name))
-        })?;
-        Ok(program)
+        })
     })?;
     let rows = guard_functions(statement)?.run_collect_rows()?;
     let found = rows.iter().flatten().map(Value::to_string);
@@ -148,28 +146,24 @@ fn restrict(program: &mut PreparedProgram, is_wanted: impl Fn(&BTreeTable) -> bo
     let mut skipped_roots = Vec::new();
     let mut jumps = Vec::new();
     // The cursor of the table that is being skipped, and the address at which it is opened.
-    let mut skipping = None;
+    let mut skipping: Option<(usize, usize)> = None;
     for (address, instruction) in programs::instructions(program).enumerate() {
-        match (instruction, skipping) {
-            (Insn::OpenRead { root_page, .. }, Some(_)) => skipped_roots.push(*root_page),
-            (
-                Insn::OpenRead {
-                    cursor_id,
-                    root_page,
-                    ..
-                },
-                None,
-            ) => {
-                if let Some(CursorType::BTreeTable(table)) = programs::cursor(program, *cursor_id)
-                    && !is_wanted(table)
+        match *instruction {
+            Insn::OpenRead {
+                cursor_id,
+                root_page,
+                ..
+            } => {
+                if table_of(program, cursor_id)
+                    .is_some_and(|it| skipping.is_none() && !is_wanted(it))
                 {
-                    skipped_roots.push(*root_page);
-                    skipping = Some((*cursor_id, address));
+                    skipping = Some((cursor_id, address));
                 }
+                skipped_roots.extend(skipping.map(|_| root_page));
             }
-            (Insn::Close { cursor_id }, Some((cursor, start))) if *cursor_id == cursor => {
-                jumps.push((start, address + 1));
-                skipping = None;
+            Insn::Close { cursor_id } => {
+                let skipped = skipping.take_if(|(cursor, _)| *cursor == cursor_id);
+                jumps.extend(skipped.map(|(_, start)| (start, address + 1)));
             }
             _ => {}
         }

@@ -27,10 +27,10 @@ mod virtual_tables;
 use std::borrow::Cow;
 
 use ferrolite_sql_text::lexer::{Lexeme, LexemeKind, Scanner};
+use ferrolite_sql_text::literal;
 
 pub use catalog::Plan;
-pub use ferrolite_sql_runtime::context::settings::Change;
-pub use ferrolite_sql_runtime::context::settings::Settings;
+pub use ferrolite_sql_runtime::context::settings::{Change, Settings};
 pub(crate) use names::References;
 
 /// A parsed PRAGMA statement, for callers that implement their own PRAGMAs.
@@ -82,6 +82,11 @@ pub fn pragma(sql: &str) -> Option<Pragma<'_>> {
         value,
         tail: scanner.offset(),
     })
+}
+
+/// Returns what precedes the name of a PRAGMA for this schema.
+fn qualifier(schema: Option<&str>) -> String {
+    schema.map_or_else(String::new, |it| format!("{}.", literal::identifier(it)))
 }
 
 impl Pragma<'_> {

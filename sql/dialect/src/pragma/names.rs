@@ -6,20 +6,19 @@
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_runtime::context::current;
 use ferrolite_sql_runtime::context::temporary::database_of;
+use ferrolite_sql_runtime::context::{Result, current};
+use ferrolite_sql_schema::{schema_rows, table_syntax};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_syntax::parser::definition;
 use limbo_core::schema::{BTreeTable, Schema};
-use limbo_core::{Connection, LimboError, Value};
+use limbo_core::{Connection, Value};
 use turso_parser::ast::{
     ColumnConstraint, CreateTableBody, ForeignKeyClause, Name, RefAct, RefArg, Stmt,
     TableConstraint,
 };
 
 use super::stored::Stored;
-
-type Result<T> = std::result::Result<T, LimboError>;
 
 /// The database that holds a table: the one that `qualifier` names, or else the temporary one if it has such a table.
 pub(super) fn database(qualifier: Option<&str>, table: &str) -> &'static str {
@@ -28,11 +27,12 @@ pub(super) fn database(qualifier: Option<&str>, table: &str) -> &'static str {
         None => current().is_some_and(|client| client.temporary.has(table)),
     };
     let is_there = || current().is_some_and(|client| client.temporary.schema().is_some());
-    if is_temporary && is_there() {
-        "temp"
-    } else {
-        "main"
-    }
+    schema_rows::database(is_temporary && is_there())
+}
+
+pub(super) fn is_temporary_schema(table: &str) -> bool {
+    let names = ["sqlite_temp_schema", "sqlite_temp_master"];
+    names.iter().any(|it| it.eq_ignore_ascii_case(table))
 }
 
 pub(super) fn schema_of(database: &str, connection: &Connection) -> Arc<Schema> {
@@ -157,14 +157,7 @@ impl References {
 }
 
 fn read(body: &CreateTableBody) -> Vec<Reference> {
-    let CreateTableBody::ColumnsAndConstraints {
-        columns,
-        constraints,
-        ..
-    } = body
-    else {
-        return Vec::new();
-    };
+    let (columns, constraints) = table_syntax::parts(body);
     let of_columns = columns.iter().flat_map(|column| {
         let constraints = column.constraints.iter();
         constraints.filter_map(|named| match &named.constraint {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::virtual_tables::State;
+use ferrolite_sql_schema::without_rowid::is_automatic;
 use limbo_core::schema::{BTreeTable, Column, EXPR_INDEX_SENTINEL, Index};
 use limbo_core::{Connection, LimboError, Value};
 use turso_parser::ast::SortOrder;
@@ -88,7 +89,7 @@ fn index_entry(position: usize, index: &Index, table: &BTreeTable) -> Vec<Value>
     let is_key = key.len() == index.columns.len()
         && (key.iter().zip(&index.columns))
             .all(|((own, _), it)| own.eq_ignore_ascii_case(&it.name));
-    let origin = match index.name.starts_with("sqlite_autoindex_") {
+    let origin = match is_automatic(index) {
         true if is_key => "pk",
         true => "u",
         false => "c",

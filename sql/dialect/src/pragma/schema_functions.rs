@@ -4,26 +4,27 @@
 //! The engine has most of these, and supplies their rows. The rows are adjusted to match SQLite's: a default is shown
 //! as written, and a foreign key without parent columns shows none. A schema name may be passed as a second argument.
 
-use std::fmt;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ferrolite_sql_corrections::compat::expand_views;
 use ferrolite_sql_functions::{application, function_exists, guard_functions, library};
+use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, LimboError, Value};
+use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, Value};
 use parking_lot::RwLock;
 use turso_ext::{
     ConstraintInfo, ConstraintOp, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode,
 };
 
+use super::names::is_temporary_schema;
 use super::stored::Stored;
 use super::{
     attached, catalog, dbstat, defaults, foreign_key_check, integrity_check, names,
     ordinary_tables, setting_functions, virtual_tables,
 };
-
-type Result<T> = std::result::Result<T, LimboError>;
 
 /// A cursor over result rows.
 pub(super) trait Rows: Send + Sync {
@@ -37,6 +38,7 @@ pub(super) struct Arguments {
     pub(super) schema: Option<String>,
 }
 
+#[derive(Debug)]
 struct Function {
     /// The name of the PRAGMA.
     name: &'static str,
@@ -51,24 +53,12 @@ const HIDDEN_STORED: i64 = 3;
 const TABLE_LIST: &str = "table_list";
 
 const FUNCTIONS: &[Function] = &[
-    Function {
-        name: "collation_list",
-        columns: &["seq", "name"],
-        needs_argument: false,
-    },
-    Function {
-        name: "compile_options",
-        columns: &["compile_options"],
-        needs_argument: false,
-    },
-    Function {
-        name: "foreign_key_check",
-        columns: &["table", "rowid", "parent", "fkid"],
-        needs_argument: false,
-    },
-    Function {
-        name: "foreign_key_list",
-        columns: &[
+    Function::listing("collation_list", &["seq", "name"]),
+    Function::listing("compile_options", &["compile_options"]),
+    Function::listing("foreign_key_check", &["table", "rowid", "parent", "fkid"]),
+    Function::about(
+        "foreign_key_list",
+        &[
             "id",
             "seq",
             "table",
@@ -78,51 +68,33 @@ const FUNCTIONS: &[Function] = &[
             "on_delete",
             "match",
         ],
-        needs_argument: true,
-    },
-    Function {
-        name: "function_list",
-        columns: &["name", "builtin", "type", "enc", "narg", "flags"],
-        needs_argument: false,
-    },
-    Function {
-        name: "index_info",
-        columns: &["seqno", "cid", "name"],
-        needs_argument: true,
-    },
-    Function {
-        name: "index_list",
-        columns: &["seq", "name", "unique", "origin", "partial"],
-        needs_argument: true,
-    },
-    Function {
-        name: "index_xinfo",
-        columns: &["seqno", "cid", "name", "desc", "coll", "key"],
-        needs_argument: true,
-    },
-    Function {
-        name: "module_list",
-        columns: &["name"],
-        needs_argument: false,
-    },
-    Function {
-        name: "pragma_list",
-        columns: &["name"],
-        needs_argument: false,
-    },
-    Function {
-        name: "table_info",
-        columns: &["cid", "name", "type", "notnull", "dflt_value", "pk"],
-        needs_argument: true,
-    },
-    Function {
-        name: TABLE_LIST,
-        columns: &["schema", "name", "type", "ncol", "wr", "strict"],
-        needs_argument: false,
-    },
-    Function {
-        name: "table_xinfo",
-        columns: &[
+    ),
+    Function::listing(
+        "function_list",
+        &["name", "builtin", "type", "enc", "narg", "flags"],
+    ),
+    Function::about("index_info", &["seqno", "cid", "name"]),
+    Function::about(
+        "index_list",
+        &["seq", "name", "unique", "origin", "partial"],
+    ),
+    Function::about(
+        "index_xinfo",
+        &["seqno", "cid", "name", "desc", "coll", "key"],
+    ),
+    Function::listing("module_list", &["name"]),
+    Function::listing("pragma_list", &["name"]),
+    Function::about(
+        "table_info",
+        &["cid", "name", "type", "notnull", "dflt_value", "pk"],
+    ),
+    Function::listing(
+        TABLE_LIST,
+        &["schema", "name", "type", "ncol", "wr", "strict"],
+    ),
+    Function::about(
+        "table_xinfo",
+        &[
             "cid",
             "name",
             "type",
@@ -131,38 +103,21 @@ const FUNCTIONS: &[Function] = &[
             "pk",
             "hidden",
         ],
-        needs_argument: true,
-    },
+    ),
 ];
 
 /// These functions evaluate the schema's expressions, which the engine's own table-valued functions do without limits.
 /// The PRAGMA forms are passed to the engine.
 const CHECKS: &[Function] = &[
-    Function {
-        name: "integrity_check",
-        columns: &["integrity_check"],
-        needs_argument: false,
-    },
-    Function {
-        name: "quick_check",
-        columns: &["quick_check"],
-        needs_argument: false,
-    },
+    Function::listing("integrity_check", &["integrity_check"]),
+    Function::listing("quick_check", &["quick_check"]),
 ];
 
 /// The engine's own function would show the files of attached databases.
-const DATABASE_LIST: Function = Function {
-    name: "database_list",
-    columns: &["seq", "name", "file"],
-    needs_argument: false,
-};
+const DATABASE_LIST: Function = Function::listing("database_list", &["seq", "name", "file"]);
 
 /// Its arguments are the schema and whether to aggregate.
-const DBSTAT: Function = Function {
-    name: dbstat::NAME,
-    columns: dbstat::COLUMNS,
-    needs_argument: false,
-};
+const DBSTAT: Function = Function::listing(dbstat::NAME, dbstat::COLUMNS);
 
 /// The SQLite compile options that describe this engine.
 const OPTIONS: [&str; 10] = [
@@ -213,13 +168,8 @@ pub(crate) fn register(schema: &mut Schema) -> Result<()> {
     setting_functions::register(schema)
 }
 
+#[derive(Debug)]
 struct Table(&'static Function);
-
-impl fmt::Debug for Table {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Table").field(&self.0.name).finish()
-    }
-}
 
 impl InternalVirtualTable for Table {
     fn name(&self) -> String {
@@ -247,7 +197,7 @@ impl InternalVirtualTable for Table {
             function: self.0,
             connection,
             hidden: [Value::Null, Value::Null],
-            rows: Box::new(Listed(Vec::new().into_iter())),
+            rows: listed(Vec::new()),
             row: Vec::new(),
             number: 0,
         })))
@@ -355,7 +305,7 @@ impl InternalVirtualTableCursor for Cursor {
         let open =
             |connection: &_, requested: &_| self.function.open(connection, requested, is_aggregate);
         self.rows = match attached::rows(self.function.name, &requested, &open)? {
-            Some(rows) => Box::new(Listed(rows.into_iter())),
+            Some(rows) => listed(rows),
             None => open(&self.connection, &requested)?,
         };
         self.next()
@@ -363,6 +313,23 @@ impl InternalVirtualTableCursor for Cursor {
 }
 
 impl Function {
+    /// A function that needs no argument.
+    const fn listing(name: &'static str, columns: &'static [&'static str]) -> Self {
+        Self {
+            name,
+            columns,
+            needs_argument: false,
+        }
+    }
+
+    /// A function that describes one table or index.
+    const fn about(name: &'static str, columns: &'static [&'static str]) -> Self {
+        Self {
+            needs_argument: true,
+            ..Self::listing(name, columns)
+        }
+    }
+
     fn open(
         &self,
         connection: &Arc<Connection>,
@@ -371,105 +338,60 @@ impl Function {
     ) -> Result<Box<dyn Rows>> {
         Ok(match self.name {
             dbstat::NAME => Box::new(dbstat::Scan::new(connection, requested, is_aggregate)?),
-            "collation_list" => Box::new(Listed::collations()),
-            "compile_options" => Box::new(Listed::names(OPTIONS)),
-            "database_list" => Box::new(Listed(attached::database_list(connection).into_iter())),
-            "pragma_list" => Box::new(Listed::pragmas()),
+            "collation_list" => {
+                let names = ["RTRIM", "NOCASE", "BINARY"].into_iter().zip(0..);
+                let row = |(name, nth)| vec![Value::from_i64(nth), Value::from_text(name)];
+                listed(names.map(row).collect())
+            }
+            "compile_options" => listed_names(OPTIONS),
+            "database_list" => listed(attached::database_list(connection)),
+            "pragma_list" => {
+                let functions = FUNCTIONS.iter().map(|function| function.name);
+                listed_names(BTreeSet::from_iter(catalog::names().chain(functions)))
+            }
             "foreign_key_check" => Box::new(foreign_key_check::find(connection, requested)?),
-            _ => Box::new(Listed::of(self, connection, requested)?),
+            _ => listed(self.rows(connection, requested)?),
         })
-    }
-}
-
-/// Materialized rows.
-struct Listed(std::vec::IntoIter<Vec<Value>>);
-
-impl Rows for Listed {
-    fn next(&mut self) -> Result<Option<Vec<Value>>> {
-        Ok(self.0.next())
-    }
-}
-
-impl Listed {
-    fn collations() -> Self {
-        let names = ["RTRIM", "NOCASE", "BINARY"].into_iter().zip(0..);
-        let rows = names.map(|(name, nth)| vec![Value::from_i64(nth), Value::from_text(name)]);
-        Self(rows.collect::<Vec<_>>().into_iter())
-    }
-
-    fn pragmas() -> Self {
-        let functions = FUNCTIONS.iter().map(|function| function.name);
-        let mut names: Vec<&str> = catalog::names().chain(functions).collect();
-        names.sort_unstable();
-        names.dedup();
-        Self::names(names)
-    }
-
-    fn names(names: impl IntoIterator<Item = &'static str>) -> Self {
-        let rows = names.into_iter().map(|name| vec![Value::from_text(name)]);
-        Self(rows.collect::<Vec<_>>().into_iter())
     }
 
     /// Returns the engine's rows, adjusted to match SQLite's.
-    fn of(
-        function: &Function,
-        connection: &Arc<Connection>,
-        requested: &Arguments,
-    ) -> Result<Self> {
+    fn rows(&self, connection: &Arc<Connection>, requested: &Arguments) -> Result<Vec<Vec<Value>>> {
+        let (name, qualifier) = (self.name, requested.schema.as_deref());
         let about = match &requested.about {
-            None if function.needs_argument => return Ok(Self(Vec::new().into_iter())),
+            None if self.needs_argument => return Ok(Vec::new()),
             about => about.as_deref().unwrap_or_default(),
         };
-        let qualifier = requested.schema.as_deref();
-        let ordinary = match function.needs_argument {
-            true => ordinary_tables::rows(function.name, about, qualifier, connection)?,
+        let ordinary = match self.needs_argument {
+            true => ordinary_tables::rows(name, about, qualifier, connection)?,
             false => None,
         };
-        if ordinary.is_none() && matches!(function.name, "table_info" | "table_xinfo") {
-            let is_any =
-                |name: &str, names: &[&str]| names.iter().any(|it| it.eq_ignore_ascii_case(name));
+        if ordinary.is_none() && matches!(name, "table_info" | "table_xinfo") {
             // The engine finds this table in every database.
-            if is_any(about, &["sqlite_temp_schema", "sqlite_temp_master"])
-                && requested
-                    .schema
-                    .as_deref()
-                    .is_some_and(|it| !is_any(it, &["temp"]))
+            if is_temporary_schema(about)
+                && qualifier.is_some_and(|it| !it.eq_ignore_ascii_case("temp"))
             {
-                return Ok(Self(Vec::new().into_iter()));
+                return Ok(Vec::new());
             }
-            ferrolite_sql_corrections::compat::expand_views::check_view_size(
-                connection,
-                requested.schema.as_deref(),
-                about,
-            )?;
+            expand_views::check_view_size(connection, qualifier, about)?;
         }
-        if integrity_check::is_check(function.name) {
-            let schema = requested.schema.as_deref();
-            let rows = integrity_check::run(connection, function.name, about, schema)?;
-            return Ok(Self(rows.into_iter()));
+        if integrity_check::is_check(name) {
+            return integrity_check::run(connection, name, about, qualifier);
         }
         let mut rows = match ordinary {
             Some(rows) => rows,
-            None => run_pragma(connection, function.name, about, qualifier)?,
+            None => run_pragma(connection, name, about, qualifier)?,
         };
-        let database = names::database(requested.schema.as_deref(), about);
-        match function.name {
+        let database = names::database(qualifier, about);
+        match name {
             "table_info" | "table_xinfo" => {
-                let owner = requested.schema.as_deref().unwrap_or(database);
+                let owner = qualifier.unwrap_or(database);
                 if let Some(table) =
                     ferrolite_sql_runtime::virtual_tables::find(connection, owner, about)
                 {
-                    let rows = virtual_tables::columns(&table, function.name == "table_xinfo");
-                    return Ok(Self(rows.into_iter()));
+                    return Ok(virtual_tables::columns(&table, name == "table_xinfo"));
                 }
-                super::view_columns::replace(
-                    &mut rows,
-                    function.name,
-                    database,
-                    about,
-                    connection,
-                )?;
-                let text = defaults::table_text(connection, about, requested.schema.as_deref())?;
+                super::view_columns::replace(&mut rows, name, database, about, connection)?;
+                let text = defaults::table_text(connection, about, qualifier)?;
                 let written = defaults::read(&text);
                 for nth in ferrolite_sql_schema::stored_columns::positions(&text) {
                     if let Some([_, _, _, _, _, _, hidden]) =
@@ -481,39 +403,16 @@ impl Listed {
                 for row in &mut rows {
                     show_column(row, &written);
                 }
-                if function.name == "table_xinfo" {
+                if name == "table_xinfo" {
                     names::show_not_null(&mut rows, database, about, connection);
                 }
             }
             "foreign_key_list" if !rows.is_empty() => {
                 rows = names::keys(database, about, connection)?
             }
-            "function_list" => {
-                rows.retain(|row| {
-                    row.first().map(ToString::to_string).is_some_and(|name| {
-                        function_exists(&name)
-                            || library::exists(&name)
-                            || application::find(&name).is_some()
-                    })
-                });
-                // The engine does not list these.
-                let model = Value::build_text("vector32");
-                let model = rows.iter().find(|row| row.first() == Some(&model)).cloned();
-                let vectors = [("vector16", 1), ("vectorb16", 1)];
-                for (name, arguments) in library::scalars().chain(vectors) {
-                    let mut row = model.clone().unwrap_or_default();
-                    if let [function, _, _, _, count, flags] = row.as_mut_slice() {
-                        *function = Value::build_text(name);
-                        *count = Value::from_i64(arguments.try_into().unwrap_or(-1));
-                        if library::is_volatile(name) {
-                            *flags = Value::from_i64(0);
-                        }
-                    }
-                    rows.push(row);
-                }
-            }
+            "function_list" => show_functions(&mut rows),
             "index_info" | "index_xinfo" => {
-                let is_extended = function.name == "index_xinfo";
+                let is_extended = name == "index_xinfo";
                 super::index_columns::adjust(&mut rows, is_extended, requested, connection)?;
             }
             "index_list" => newest_first(&mut rows, &*Stored::of(database, connection)?),
@@ -524,7 +423,43 @@ impl Listed {
             }
             _ => {}
         }
-        Ok(Self(rows.into_iter()))
+        Ok(rows)
+    }
+}
+
+impl Rows for std::vec::IntoIter<Vec<Value>> {
+    fn next(&mut self) -> Result<Option<Vec<Value>>> {
+        Ok(Iterator::next(self))
+    }
+}
+
+fn listed(rows: Vec<Vec<Value>>) -> Box<dyn Rows> {
+    Box::new(rows.into_iter())
+}
+
+fn listed_names(names: impl IntoIterator<Item = &'static str>) -> Box<dyn Rows> {
+    let rows = names.into_iter().map(|name| vec![Value::from_text(name)]);
+    listed(rows.collect())
+}
+
+/// Makes the rows of `function_list` those of the functions that a statement may call.
+fn show_functions(rows: &mut Vec<Vec<Value>>) {
+    let exists =
+        |it: &str| function_exists(it) || library::exists(it) || application::find(it).is_some();
+    rows.retain(|row| row.first().is_some_and(|name| exists(&name.to_string())));
+    // The engine does not list these.
+    let model = Value::build_text("vector32");
+    let model = rows.iter().find(|row| row.first() == Some(&model)).cloned();
+    for (name, arguments) in library::scalars().chain([("vector16", 1), ("vectorb16", 1)]) {
+        let mut row = model.clone().unwrap_or_default();
+        if let [function, _, _, _, count, flags] = row.as_mut_slice() {
+            *function = Value::build_text(name);
+            *count = Value::from_i64(arguments.try_into().unwrap_or(-1));
+            if library::is_volatile(name) {
+                *flags = Value::from_i64(0);
+            }
+        }
+        rows.push(row);
     }
 }
 
@@ -535,8 +470,7 @@ pub(super) fn run_pragma(
     about: &str,
     schema: Option<&str>,
 ) -> Result<Vec<Vec<Value>>> {
-    let schema = schema.map(|schema| format!("{}.", literal::identifier(schema)));
-    let schema = schema.unwrap_or_default();
+    let schema = super::qualifier(schema);
     let about = match about {
         // A table can have an empty name.
         "" if !FUNCTIONS
@@ -554,12 +488,11 @@ pub(super) fn run_pragma(
 
 /// Sorts the rows of `index_list` in SQLite's order: the newest index first, and the indexes of constraints last.
 fn newest_first(rows: &mut [Vec<Value>], stored: &Stored) {
-    let is_made = |origin: &Value| matches!(origin, Value::Text(text) if text.as_str() == "c");
     rows.sort_by_cached_key(|row| {
         let place = row
             .get(1)
             .and_then(|name| Some(stored.get(name.to_text()?)?.position));
-        let is_made = row.get(3).is_some_and(is_made);
+        let is_made = row.get(3).and_then(Value::to_text) == Some("c");
         (!is_made, std::cmp::Reverse(place))
     });
     for (row, number) in rows.iter_mut().zip(0..) {
@@ -575,14 +508,12 @@ fn show_column(row: &mut [Value], written: &[(String, String)]) {
     let [_, name, declared, _, default, ..] = row else {
         return;
     };
-    if let Value::Text(own) = declared {
-        let own = own.as_str();
-        let standard = STANDARD_TYPES
+    if let Some(own) = declared.to_text()
+        && let Some(standard) = STANDARD_TYPES
             .iter()
-            .find(|one| one.eq_ignore_ascii_case(own));
-        if let Some(standard) = standard {
-            *declared = Value::from_text(*standard);
-        }
+            .find(|it| it.eq_ignore_ascii_case(own))
+    {
+        *declared = Value::from_text(*standard);
     }
     let (Value::Text(name), Value::Text(_)) = (name, &default) else {
         return;

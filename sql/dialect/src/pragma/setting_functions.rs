@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use ferrolite_sql_runtime::context::{self, settings};
+use ferrolite_sql_functions::table_arguments::passing;
+use ferrolite_sql_runtime::context::{self, Result, settings};
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, LimboError, Value};
+use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, Value};
 use parking_lot::RwLock;
-use turso_ext::{ConstraintInfo, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode};
+use turso_ext::{ConstraintInfo, IndexInfo, OrderByInfo, ResultCode};
 
 use super::catalog::{self, FixedValue};
-
-type Result<T> = std::result::Result<T, LimboError>;
 
 /// Registers the functions in a schema, in place of the engine's own, which do not know these settings.
 pub(super) fn register(schema: &mut Schema) -> Result<()> {
@@ -57,12 +56,8 @@ impl InternalVirtualTable for SettingTable {
         constraints: &[ConstraintInfo],
         _: &[OrderByInfo],
     ) -> std::result::Result<IndexInfo, ResultCode> {
-        let usages = constraints.iter().map(|_| ConstraintUsage {
-            argv_index: None,
-            omit: false,
-        });
         Ok(IndexInfo {
-            constraint_usages: usages.collect(),
+            constraint_usages: passing(constraints, &[]),
             ..IndexInfo::default()
         })
     }

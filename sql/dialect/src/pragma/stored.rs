@@ -4,13 +4,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::virtual_tables::State;
 use ferrolite_sql_syntax::parser::schema_text;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{Index, Schema};
-use limbo_core::{Connection, LimboError, Value};
-
-type Result<T> = std::result::Result<T, LimboError>;
+use limbo_core::{Connection, Value};
 
 /// The tables, views and indexes of a database, by their names in lower case.
 pub(super) struct Stored(HashMap<String, Object>);

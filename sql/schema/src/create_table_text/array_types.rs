@@ -12,7 +12,7 @@ use super::{Edits, Part, TableText};
 
 pub(super) fn edit(table: &TableText<'_>, edits: &mut Edits) {
     // A STRICT table is rejected for the brackets, and the error has the type as it was written.
-    if table.is_strict() {
+    if table.has_option("strict") {
         return;
     }
     for words in table.columns.iter().map(Part::outer) {

@@ -12,8 +12,7 @@
 use super::{Edits, Part, TableText, Word};
 
 pub(super) fn edit(table: &TableText<'_>, edits: &mut Edits) {
-    let mut options = table.options.iter().flat_map(Part::outer);
-    let has_rowid = !options.any(|word| word.is("without"));
+    let has_rowid = !table.has_option("without");
     let Some(column) = only_key_column(table) else {
         return;
     };
@@ -26,7 +25,7 @@ pub(super) fn edit(table: &TableText<'_>, edits: &mut Edits) {
     };
     if words.next().is_some_and(|next| next.is("(")) {
         // A STRICT table is rejected for the length, and the error has the type as it was written.
-        if !table.is_strict() {
+        if !table.has_option("strict") {
             edits.replace(kind.start..kind.end(), "INT");
         }
     } else if has_rowid && kind.text.starts_with(['"', '\'', '`']) {
@@ -49,8 +48,7 @@ fn bare(table: &TableText<'_>, word: &Word<'_>) -> String {
 /// The column of a primary key that has only one.
 fn only_key_column<'w, 't>(table: &'w TableText<'t>) -> Option<&'w Part<'t>> {
     let primary = |part: &'w Part<'t>| part.outer().find(|word| word.is("primary"));
-    let mut columns = table.columns.iter();
-    if let Some(column) = columns.clone().find(|column| primary(column).is_some()) {
+    if let Some(column) = table.columns.iter().find(|it| primary(it).is_some()) {
         return Some(column);
     }
     let mut constraints = table.constraints.iter();
@@ -59,8 +57,5 @@ fn only_key_column<'w, 't>(table: &'w TableText<'t>) -> Option<&'w Part<'t>> {
     let [name] = names.as_slice() else {
         return None;
     };
-    columns.find(|column| {
-        let first = column.outer().next();
-        first.is_some_and(|first| first.value().eq_ignore_ascii_case(&name.value()))
-    })
+    table.column(name)
 }

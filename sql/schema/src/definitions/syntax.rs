@@ -2,7 +2,7 @@
 
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{properties, triggers};
+use ferrolite_sql_syntax::ast::{properties, triggers, upserts};
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use turso_parser::ast::{
     Distinctness, Expr, FrameBound, FromClause, FunctionTail, InsertBody, Name, OneSelect, Over,
@@ -24,9 +24,8 @@ pub(super) fn tokens(sql: &str) -> Result {
     let all: Vec<Lexeme<'_>> = Scanner::new(sql).collect();
     let mut rest = all.as_slice();
     while let [first, following @ ..] = rest {
-        let is_operator = first.is("union") || first.is("except") || first.is("intersect");
-        let begins_query =
-            |next: &Lexeme<'_>| next.is("all") || next.is("select") || next.is("values");
+        let is_operator = first.is_any(&["union", "except", "intersect"]);
+        let begins_query = |next: &Lexeme<'_>| next.is_any(&["all", "select", "values"]);
         match following {
             [] if first.is(",") => return refuse("incomplete input"),
             [next, ..] if first.is(",") && matches!(next.text, "," | ")" | ";") => {
@@ -140,7 +139,7 @@ impl Syntax {
                 if upsert.is_some() && ends_with_table(select) {
                     return near("DO");
                 }
-                for upsert in std::iter::successors(upsert.as_deref(), |it| it.next.as_deref()) {
+                for upsert in upserts::clauses(upsert.as_deref()) {
                     if let Some(index) = &upsert.index {
                         without_nulls_order(&index.targets)?;
                     }

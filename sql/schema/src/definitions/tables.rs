@@ -2,14 +2,14 @@
 
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_text::lexer::Scanner;
 use turso_parser::ast::{
-    ColumnConstraint, ColumnDefinition, Expr, Literal, Name, NamedTableConstraint, SortOrder,
-    SortedColumn, TableConstraint, TypeSize,
+    ColumnConstraint, ColumnDefinition, Expr, Name, NamedTableConstraint, SortOrder, SortedColumn,
+    TableConstraint, TypeSize,
 };
 
 use super::expressions::{self, Row, Usage};
 use super::{MAX_COLUMNS, refuse, without_nulls_order};
+use crate::table_syntax::key_column;
 
 pub(super) struct Table<'a> {
     pub(super) name: &'a Name,
@@ -121,12 +121,7 @@ impl Table<'_> {
 
     /// The column that a term of a key names.
     fn named(&self, term: &Expr) -> Option<&ColumnDefinition> {
-        match term {
-            Expr::Collate(inner, _) => self.named(inner),
-            Expr::Id(name) | Expr::Name(name) => self.find(name.as_str()),
-            Expr::Literal(Literal::String(name)) => self.find(&Scanner::new(name).next()?.value()),
-            _ => None,
-        }
+        self.find(&key_column(term)?)
     }
 
     fn is_rowid(&self, key: &[SortedColumn]) -> bool {

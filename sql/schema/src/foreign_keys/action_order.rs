@@ -20,7 +20,6 @@ use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram};
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::BTreeTable;
-use turso_parser::ast::RefAct;
 
 pub fn applies(program: &PreparedProgram) -> bool {
     let mut pairs = programs::instructions(program).zip(programs::instructions(program).skip(1));
@@ -57,15 +56,6 @@ pub fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
                 .into_iter()
                 .zip(calls.iter().map(|it| Insn::clone(it)));
             let mut ranked: Vec<_> = ranked.collect();
-            let is_recursive = |call: &Insn| {
-                matches!(
-                    call,
-                    Insn::Program {
-                        program: Subprogram::Pending(_),
-                        ..
-                    }
-                )
-            };
             if ranked
                 .iter()
                 .any(|(rank, call)| rank.is_none() && !is_recursive(call))
@@ -100,14 +90,17 @@ fn ranks(calls: &[&mut Insn], parent: &str) -> Vec<Option<(i64, usize)>> {
         // The calls for one table are in the order of its list of keys.
         let nth = earlier.entry(child.root_page).or_insert(0);
         let mut keys = child.foreign_keys.iter().filter(|key| {
-            key.parent_table.eq_ignore_ascii_case(parent)
-                && !matches!(key.on_delete, RefAct::NoAction | RefAct::Restrict)
+            key.parent_table.eq_ignore_ascii_case(parent) && super::acts(key.on_delete)
         });
         let key = keys.nth(*nth)?;
         *nth += 1;
         Some((child.root_page, key.decl_order))
     });
     ranks.collect()
+}
+
+fn is_recursive(call: &Insn) -> bool {
+    matches!(call, Insn::Program { program, .. } if matches!(program, Subprogram::Pending(_)))
 }
 
 /// The table that an action changes.

@@ -16,12 +16,13 @@
 use std::num::NonZero;
 use std::sync::Arc;
 
-use ferrolite_sql_bytecode::instructions::{add_cursor, index_of, numbered, table_of};
+use ferrolite_sql_bytecode::instructions::{add_cursor, copy, index_of, numbered, table_of};
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::{
     address, allocate, append, at, goto, insert_before, replace, target,
 };
-use ferrolite_sql_bytecode::{CursorType, Insn, NullMatchingMask, PreparedProgram};
+use ferrolite_sql_bytecode::seeks::{self, Bound};
+use ferrolite_sql_bytecode::{BranchOffset, CursorType, Insn, PreparedProgram};
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::MAIN_DB_ID;
@@ -201,42 +202,24 @@ impl Scan {
                 reg: src_reg,
                 target_pc: end,
             };
-            let copy = Insn::Copy {
-                src_reg,
-                dst_reg,
-                extra_amount: 0,
-            };
-            append(program, [skip, copy]);
+            append(program, [skip, copy(src_reg, dst_reg, 1)]);
         }
         let convert = Insn::Affinity {
             start_reg,
             count,
             affinities: key.iter().map(|(_, affinity)| affinity).collect(),
         };
-        let seek = Insn::SeekGE {
-            is_index: true,
-            cursor_id,
-            start_reg,
-            num_regs: key.len(),
-            target_pc: end,
-            eq_only: false,
-            null_matching_mask: NullMatchingMask::default(),
+        let bound = Bound {
+            register: start_reg,
+            count: key.len(),
+            is_inclusive: true,
         };
+        let seek = bound.seek(cursor_id, true, true, self.next + 1);
         append(program, [convert, seek]);
-        let advance = Insn::Next {
-            cursor_id,
-            pc_if_next: target(programs::len(program)),
-            fullscan: false,
-            is_index: true,
-        };
+        let advance = seeks::advance(cursor_id, true, true, false, programs::len(program));
         replace(program, self.next, advance)?;
         let visit = [
-            Insn::IdxGT {
-                cursor_id,
-                start_reg,
-                num_regs: key.len(),
-                target_pc: end,
-            },
+            bound.if_passed(cursor_id, true, self.next + 1),
             Insn::IdxRowId {
                 cursor_id,
                 dest: rowid,
@@ -268,37 +251,26 @@ impl Term {
         };
         let is_real = matches!(at(program, start + 1)?, Insn::RealAffinity { .. });
         let comparison = start + usize::from(is_real) + 2;
-        let around = |address| at(program, address);
-        match (
-            around(comparison - 1)?,
-            around(comparison)?,
-            around(comparison + 1)?,
-        ) {
-            (
-                &Insn::IsNull {
-                    reg,
-                    target_pc: if_null,
-                },
-                &Insn::Eq {
-                    lhs,
-                    rhs,
-                    target_pc: if_equal,
-                    ..
-                },
-                &Insn::Goto {
-                    target_pc: otherwise,
-                },
-            ) if [reg, lhs] == [value; 2]
-                && [if_null, if_equal, otherwise].map(address)
-                    == [next, comparison + 2, next].map(Some) =>
-            {
-                Some(Self {
-                    column,
-                    comparison,
-                    parent: rhs,
-                })
-            }
-            _ => None,
-        }
+        let [test, compare, skip] =
+            [comparison - 1, comparison, comparison + 1].map(|it| at(program, it));
+        let &Insn::Eq {
+            lhs,
+            rhs,
+            target_pc,
+            ..
+        } = compare?
+        else {
+            return None;
+        };
+        let skips = |to: BranchOffset| address(to) == Some(next);
+        let is_term = lhs == value
+            && address(target_pc) == Some(comparison + 2)
+            && matches!(*test?, Insn::IsNull { reg, target_pc } if reg == value && skips(target_pc))
+            && matches!(*skip?, Insn::Goto { target_pc } if skips(target_pc));
+        is_term.then_some(Self {
+            column,
+            comparison,
+            parent: rhs,
+        })
     }
 }

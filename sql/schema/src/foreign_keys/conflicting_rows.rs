@@ -146,17 +146,14 @@ pub(crate) fn names_rowid(stmt: &Stmt, schema: &Schema, table: &str) -> bool {
             .any(|set| is_given(update.tbl_name.name.as_str(), &set.col_names)),
         _ => false,
     };
-    let mut triggers = schema.triggers(MAIN);
+    let mut commands = schema.triggers(MAIN).flat_map(|it| &it.commands);
     is_its
-        || triggers.any(|trigger| {
-            let mut commands = trigger.commands.iter();
-            commands.any(|command| match command {
-                TriggerCmd::Insert {
-                    tbl_name,
-                    col_names,
-                    ..
-                } => is_given(tbl_name.as_str(), col_names),
-                _ => false,
-            })
+        || commands.any(|command| match command {
+            TriggerCmd::Insert {
+                tbl_name,
+                col_names,
+                ..
+            } => is_given(tbl_name.as_str(), col_names),
+            _ => false,
         })
 }

@@ -14,6 +14,8 @@ use limbo_core::Connection;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table};
 use turso_parser::ast::RefAct;
 
+use super::all_keys;
+
 /// The value of the setting while the session retries a statement with deferred keys. RESTRICT then remains in force.
 pub const FOR_RETRY: i64 = 2;
 
@@ -89,11 +91,7 @@ pub fn restore(client: &SessionContext) -> Result {
 
 /// Whether a deferred foreign key refers to a table.
 pub fn has_children(schema: &Schema, table: &str) -> bool {
-    let tables = schema.tables(MAIN).filter_map(|table| table.btree());
-    tables.into_iter().any(|child| {
-        let mut keys = child.foreign_keys.iter();
-        keys.any(|key| key.deferred && key.parent_table.eq_ignore_ascii_case(table))
-    })
+    all_keys(schema).any(|(_, key)| key.deferred && key.parent_table.eq_ignore_ascii_case(table))
 }
 
 /// Removes the selected foreign keys of a table from the session's schema.
@@ -163,15 +161,7 @@ pub(crate) fn change(
     client: &SessionContext,
     another: impl Fn(&BTreeTable, &ForeignKey) -> Option<ForeignKey>,
 ) -> Result {
-    let concerned = |schema: &Schema| {
-        schema.tables(MAIN).any(|table| {
-            let Table::BTree(table) = &**table else {
-                return false;
-            };
-            let mut keys = table.foreign_keys.iter();
-            keys.any(|key| another(table, key).is_some())
-        })
-    };
+    let concerned = |schema: &Schema| all_keys(schema).any(|(it, key)| another(it, key).is_some());
     if !concerned(&client.connection.current_schema()) {
         return Ok(());
     }

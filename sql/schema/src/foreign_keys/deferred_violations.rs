@@ -19,24 +19,24 @@
 //! each cascaded child that it never counted. In that case every child that lacks a parent at any time is recorded by
 //! its rowid.
 
-use ferrolite_sql_functions::foreign_keys::{ENFORCED, RECORD_DEFERRED};
+use ferrolite_sql_functions::foreign_keys::RECORD_DEFERRED;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
 use ferrolite_sql_syntax::ast::visit::Result;
-use ferrolite_sql_text::literal;
+use ferrolite_sql_text::literal::{self, identifier};
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::RefAct;
 
 use super::conflicting_rows::Unique;
-use super::orphan_queries;
-use super::parent_affinity::{self, PREFIX};
+use super::trigger_text::{self, enforcing, list, parent_changes, update_of_parent};
+use super::{orphan_queries, resolved_keys};
 
 /// The triggers that the schema needs.
 pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     let mut triggers = Vec::new();
     let counts_wrong = has_deferred_actions(schema);
-    for key in deferred(schema) {
+    for key in resolved_keys(schema, |_, key| key.deferred) {
         let is_indexed = is_found_by_index(schema, &key);
         if counts_wrong {
             note_children(schema, &key, RECORD_DEFERRED, &mut triggers)?;
@@ -57,26 +57,16 @@ pub(crate) fn triggers_of_replaced(
 ) -> Result<Vec<Trigger>> {
     let mut triggers = Vec::new();
     let counts_wrong = has_deferred_actions(schema);
-    for key in deferred(schema).filter(|key| key.fk.parent_table.eq_ignore_ascii_case(parent)) {
+    let deferred = resolved_keys(schema, |_, key| key.deferred);
+    for key in deferred.filter(|key| key.fk.parent_table.eq_ignore_ascii_case(parent)) {
         let is_indexed = is_found_by_index(schema, &key);
         if key.fk.on_delete != RefAct::NoAction || !is_indexed && !counts_wrong {
             continue;
         }
         let noted = OrphanRecorder::new(schema, &key, is_indexed, RECORD_DEFERRED)?;
-        noted.replaced(parent, event, unique, &mut triggers)?;
+        noted.replaced(event, unique, &mut triggers)?;
     }
     Ok(triggers)
-}
-
-/// Returns the deferred foreign keys of a schema. Keys that do not resolve are rejected elsewhere.
-fn deferred(schema: &Schema) -> impl Iterator<Item = ResolvedFkRef> {
-    let tables = schema.tables(MAIN).filter_map(|table| table.btree());
-    let children = tables.filter(|table| table.foreign_keys.iter().any(|key| key.deferred));
-    children.flat_map(|child| {
-        let found = schema.resolved_fks_for_child(MAIN, &child.name, None);
-        let found = found.into_iter().flatten();
-        found.filter(|key| key.fk.deferred).collect::<Vec<_>>()
-    })
 }
 
 /// Whether the engine finds the children of a parent by an index.
@@ -94,7 +84,7 @@ pub(crate) fn is_found_by_index(schema: &Schema, key: &ResolvedFkRef) -> bool {
 pub(crate) fn of_tree(schema: &Schema, key: &ResolvedFkRef) -> Result<Trigger> {
     let noted = OrphanRecorder::new(schema, key, true, RECORD_DEFERRED)?;
     let old = |column: &str| format!("OLD.{column}");
-    noted.trigger("tree", "DELETE", &key.fk.parent_table, "TRUE", old)
+    noted.trigger("tree", "DELETE", "TRUE", old)
 }
 
 /// Builds triggers that record the children which lose their parent.
@@ -131,35 +121,20 @@ impl<'k> OrphanRecorder<'k> {
     /// Adds triggers that record the children of conflicting rows, unless the new row has the same parent key.
     pub(crate) fn replaced(
         &self,
-        parent: &str,
         event: &str,
         unique: &[Unique],
         triggers: &mut Vec<Trigger>,
     ) -> Result {
-        let columns = || {
-            self.key
-                .parent_cols
-                .iter()
-                .map(|column| literal::identifier(column))
-        };
-        for (
-            nth,
-            Unique {
-                columns: own,
-                lookup,
-            },
-        ) in unique.iter().enumerate()
-        {
-            if columns().all(|column| own.iter().any(|own| own.eq_ignore_ascii_case(&column))) {
+        let others = list(self.key, " OR ", |_, it| format!("{it} IS NOT NEW.{it}"));
+        for (nth, Unique { columns, lookup }) in unique.iter().enumerate() {
+            let mut parents = self.key.parent_cols.iter().map(|it| identifier(it));
+            if parents.all(|it| columns.iter().any(|own| own.eq_ignore_ascii_case(&it))) {
                 continue;
             }
-            let others = columns().map(|column| format!("{column} IS NOT NEW.{column}"));
-            let others = others.collect::<Vec<_>>().join(" OR ");
             let lookup = format!("{lookup} AND ({others})");
             triggers.push(self.trigger(
                 &format!("replaced_{event}_{nth}"),
                 event,
-                parent,
                 &format!("EXISTS (SELECT 1 {lookup})"),
                 |column| format!("ifnull((SELECT {column} {lookup}), NULL)"),
             )?);
@@ -173,58 +148,40 @@ impl<'k> OrphanRecorder<'k> {
         &self,
         name: &str,
         event: &str,
-        parent: &str,
         when: &str,
         old: impl Fn(&str) -> String,
     ) -> Result<Trigger> {
-        let Self {
-            key,
-            note,
-            query,
-            by_key,
-        } = self;
-        let child = literal::identifier(&key.child_table.name);
-        let parents = key
-            .parent_cols
-            .iter()
-            .map(|column| old(&literal::identifier(column)));
-        let parents: Vec<String> = parents.collect();
-        let same = key.fk.child_columns.iter().zip(&parents);
-        let same = same.map(|(child, old)| format!("{} = {old}", literal::identifier(child)));
-        let (noted, end) = match by_key {
-            true => (parents.join(", "), " LIMIT 1"),
+        let (key, note, query) = (self.key, self.note, &self.query);
+        let child = identifier(&key.child_table.name);
+        let same = list(key, " AND ", |child, it| format!("{child} = {}", old(it)));
+        let (noted, end) = match self.by_key {
+            true => (list(key, ", ", |_, parent| old(parent)), " LIMIT 1"),
             false => ("rowid".to_owned(), ""),
         };
+        let command =
+            format!("SELECT {note}({query}, rowid, {noted}) FROM {child} WHERE {same}{end}");
+        let (event, when) = (format!("BEFORE {event}"), format!("({when})"));
         let name = name_of(key, name);
-        let sql = format!(
-            "CREATE TRIGGER {} BEFORE {event} ON {} WHEN {ENFORCED}() AND ({when}) BEGIN \
-             SELECT {note}({query}, rowid, {noted}) FROM {child} WHERE {}{end}; END",
-            literal::identifier(&name),
-            literal::identifier(parent),
-            same.collect::<Vec<_>>().join(" AND "),
-        );
-        parent_affinity::parsed(&name, sql)
+        enforcing(&name, &event, &key.fk.parent_table, &when, &command)
     }
 }
 
 fn name_of(key: &ResolvedFkRef, what: &str) -> String {
-    let (child, number) = (&key.child_table.name, key.fk.decl_order);
-    format!("{PREFIX}{child}_{number}_owed_{what}")
+    trigger_text::name(key, &format!("owed_{what}"))
 }
 
 /// Returns the query for a child with a given key that no parent has.
 pub(crate) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
     let list = |name: &str, columns: &mut dyn Iterator<Item = &String>| {
         let same = columns.zip(1..);
-        let same =
-            same.map(|(column, nth)| format!("{name}.{} = ?{nth}", literal::identifier(column)));
+        let same = same.map(|(column, nth)| format!("{name}.{} = ?{nth}", identifier(column)));
         same.collect::<Vec<_>>().join(" AND ")
     };
     format!(
         "SELECT 1 FROM {database}.{} AS child WHERE {} AND NOT EXISTS (SELECT 1 FROM {database}.{} AS parent WHERE {}) LIMIT 1",
-        literal::identifier(&key.child_table.name),
+        identifier(&key.child_table.name),
         list("child", &mut key.fk.child_columns.iter()),
-        literal::identifier(&key.fk.parent_table),
+        identifier(&key.fk.parent_table),
         list("parent", &mut key.parent_cols.iter()),
     )
 }
@@ -242,40 +199,21 @@ pub(crate) fn note_children(
     note: &str,
     triggers: &mut Vec<Trigger>,
 ) -> Result {
-    let (child, parent) = (&key.child_table, literal::identifier(&key.fk.parent_table));
+    let (child, parent) = (&key.child_table, identifier(&key.fk.parent_table));
     let query = literal::text(&of_child(schema, key)?);
-    let columns = || {
-        key.fk
-            .child_columns
-            .iter()
-            .map(|column| literal::identifier(column))
-    };
-    let given = columns().map(|column| format!("NEW.{column} IS NOT NULL"));
-    let parents = key
-        .parent_cols
-        .iter()
-        .map(|column| literal::identifier(column));
-    let same = parents.zip(columns());
-    let same = same.map(|(parent, child)| format!("{parent} = NEW.{child}"));
-    let when = format!(
-        "{} AND NOT EXISTS (SELECT 1 FROM {parent} WHERE {})",
-        given.collect::<Vec<_>>().join(" AND "),
-        same.collect::<Vec<_>>().join(" AND "),
-    );
+    let given = list(key, " AND ", |child, _| format!("NEW.{child} IS NOT NULL"));
+    let same = list(key, " AND ", |child, it| format!("{it} = NEW.{child}"));
+    let when = format!("{given} AND NOT EXISTS (SELECT 1 FROM {parent} WHERE {same})");
+    let command = format!("SELECT {note}({query}, NEW.rowid, NEW.rowid)");
     // A child whose rowid changes must be recorded again.
     let alias = child.columns().iter().filter(|it| it.is_rowid_alias());
-    let alias = alias.filter_map(|column| Some(literal::identifier(column.name.as_deref()?)));
-    let changed: Vec<String> = columns().chain(alias).collect();
-    let update = format!("UPDATE OF {}, rowid", changed.join(", "));
-    for (event, what) in [("INSERT", "inserted"), (update.as_str(), "changed")] {
+    let alias = alias.filter_map(|column| Some(identifier(column.name.as_deref()?)));
+    let columns = key.fk.child_columns.iter().map(|it| identifier(it));
+    let changed: Vec<String> = columns.chain(alias).collect();
+    let update = format!("AFTER UPDATE OF {}, rowid", changed.join(", "));
+    for (event, what) in [("AFTER INSERT", "inserted"), (update.as_str(), "changed")] {
         let name = name_of(key, what);
-        let sql = format!(
-            "CREATE TRIGGER {} AFTER {event} ON {} WHEN {ENFORCED}() AND {when} BEGIN \
-             SELECT {note}({query}, NEW.rowid, NEW.rowid); END",
-            literal::identifier(&name),
-            literal::identifier(&child.name),
-        );
-        triggers.push(parent_affinity::parsed(&name, sql)?);
+        triggers.push(enforcing(&name, event, &child.name, &when, &command)?);
     }
     Ok(())
 }
@@ -288,19 +226,7 @@ pub(crate) fn note_parents(
     note: &'static str,
     triggers: &mut Vec<Trigger>,
 ) -> Result {
-    let parent = &key.fk.parent_table;
-    let columns = || {
-        key.parent_cols
-            .iter()
-            .map(|column| literal::identifier(column))
-    };
-    let changed = columns().map(|column| format!("OLD.{column} IS NOT NEW.{column}"));
-    let changed = changed.collect::<Vec<_>>().join(" OR ");
-    // In UPDATE OF, both the engine and SQLite distinguish `rowid` from its alias.
-    let update = format!(
-        "UPDATE OF {}, rowid",
-        columns().collect::<Vec<_>>().join(", ")
-    );
+    let (update, changed) = (update_of_parent(key), parent_changes(key));
     let noted = OrphanRecorder::new(schema, key, by_key, note)?;
     for (event, what, action, when) in [
         ("DELETE", "deleted", key.fk.on_delete, "TRUE"),
@@ -308,7 +234,7 @@ pub(crate) fn note_parents(
     ] {
         if action == RefAct::NoAction {
             let old = |column: &str| format!("OLD.{column}");
-            triggers.push(noted.trigger(what, event, parent, when, old)?);
+            triggers.push(noted.trigger(what, event, when, old)?);
         }
     }
     Ok(())

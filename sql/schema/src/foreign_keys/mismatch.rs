@@ -20,7 +20,8 @@ use limbo_core::schema::{BTreeTable, ForeignKey, Index, Schema};
 use turso_parser::ast::{InsertBody, OneSelect, RefAct, ResolveType, Stmt, TriggerEvent};
 
 use super::replace_reinsert::{self, Reached};
-use super::{defer_pragma, hazards, parent_affinity, parent_keys};
+use super::{all_keys, defer_pragma, hazards, parent_affinity, parent_keys};
+use crate::table_syntax::assigns;
 
 /// Precedes the name of a parent table to hide it from the engine.
 const HIDDEN: char = '\0';
@@ -35,26 +36,20 @@ struct Mismatch {
 }
 
 fn mismatches(client: &SessionContext, schema: &Arc<Schema>) -> Arc<Vec<Mismatch>> {
-    client
-        .mismatches
-        .get(schema, |schema| all(schema).collect())
+    client.mismatches.get(schema, find)
 }
 
-fn all(schema: &Schema) -> impl Iterator<Item = Mismatch> {
-    let tables = schema.tables(MAIN).filter_map(|table| table.btree());
-    tables.flat_map(|child| {
-        let keys = child.foreign_keys.iter();
-        let found = keys.filter_map(|key| {
-            let parent = schema.get_btree_table(MAIN, &key.parent_table)?;
-            (!leads_to_key(schema, &parent, key)).then(|| Mismatch {
-                child: child.name.clone(),
-                parent: parent.name.clone(),
-                columns: columns(&parent, parent_keys::declared(key).as_ref().unwrap_or(key)),
-                deferred: key.deferred,
-            })
-        });
-        found.collect::<Vec<_>>()
-    })
+fn find(schema: &Schema) -> Vec<Mismatch> {
+    let found = all_keys(schema).filter_map(|(child, key)| {
+        let parent = schema.get_btree_table(MAIN, &key.parent_table)?;
+        (!leads_to_key(schema, &parent, key)).then(|| Mismatch {
+            child: child.name.clone(),
+            parent: parent.name.clone(),
+            columns: columns(&parent, parent_keys::declared(key).as_ref().unwrap_or(key)),
+            deferred: key.deferred,
+        })
+    });
+    found.collect()
 }
 
 /// The parent columns that a key names, or else the primary key.
@@ -72,11 +67,7 @@ pub fn leads_to_key(schema: &Schema, parent: &BTreeTable, key: &ForeignKey) -> b
     if columns.is_empty() || columns.len() != key.child_columns.len() {
         return false;
     }
-    let is_in = |name: &str| {
-        columns
-            .iter()
-            .any(|column| column.eq_ignore_ascii_case(name))
-    };
+    let is_in = |name: &str| columns.iter().any(|it| it.eq_ignore_ascii_case(name));
     if let [only] = columns.as_slice()
         && let Some((_, column)) = parent.get_column(only)
         && column.is_rowid_alias()
@@ -121,16 +112,13 @@ pub fn check(client: &SessionContext, stmt: &Stmt) -> Result {
     }
     let schema = client.schema_of_target(stmt);
     let found = mismatches(client, &schema);
-    if found.is_empty() {
-        return Ok(());
-    }
     let refused = found.iter().find(|it| it.is_touched(client, &schema, stmt));
-    match refused {
-        Some(Mismatch { child, parent, .. }) => Err(LimboError::ForeignKeyConstraint(format!(
-            "foreign key mismatch - \"{child}\" referencing \"{parent}\""
-        ))),
-        None => Ok(()),
-    }
+    refused.map_or(Ok(()), |it| Err(error(&it.child, &it.parent)))
+}
+
+pub(super) fn error(child: &str, parent: &str) -> LimboError {
+    let message = format!("foreign key mismatch - \"{child}\" referencing \"{parent}\"");
+    LimboError::ForeignKeyConstraint(message)
 }
 
 impl Mismatch {
@@ -144,12 +132,8 @@ impl Mismatch {
                 let table = schema.get_btree_table(MAIN, &self.parent);
                 let own = table.iter().flat_map(|table| &table.foreign_keys);
                 let own = own.flat_map(|key| key.child_columns.iter());
-                let columns: Vec<&String> = self.columns.iter().chain(own).collect();
-                let mut set = update.sets.iter().flat_map(|set| &set.col_names);
-                set.any(|name| {
-                    let mut columns = columns.iter();
-                    columns.any(|column| column.eq_ignore_ascii_case(name.as_str()))
-                })
+                let mut columns = self.columns.iter().chain(own);
+                columns.any(|column| assigns(&update.sets, column))
             }
             Stmt::Insert {
                 tbl_name,

@@ -7,9 +7,10 @@ use ferrolite_sql_runtime::context::temporary::database_of;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
-use limbo_core::{Connection, LimboError, Statement};
+use limbo_core::{Connection, Statement};
 
-use super::mismatch::leads_to_key;
+use super::all_keys;
+use super::mismatch::{self, leads_to_key};
 use crate::temporary_tables::temporary_tables;
 
 /// Counts the orphans of the foreign keys that the predicate selects. Keys that do not refer to a valid parent key are
@@ -29,14 +30,10 @@ pub fn queries(
     is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
 ) -> Result<Vec<String>> {
     let schema = connection.current_schema();
-    let mut queries = Vec::new();
-    for child in schema.tables(MAIN).filter_map(|table| table.btree()) {
-        let keys = child
-            .foreign_keys
-            .iter()
-            .filter(|key| is_asked(&child, key));
-        queries.extend(keys.filter_map(|key| orphans_of(&schema, &child, key).ok()));
-    }
+    let mut queries: Vec<String> = all_keys(&schema)
+        .filter(|(child, key)| is_asked(child, key))
+        .filter_map(|(child, key)| orphans_of(&schema, child, key).ok())
+        .collect();
     let temporary = temporary_tables(connection)?;
     for child in &temporary {
         let keys = child.foreign_keys.iter().filter(|key| is_asked(child, key));
@@ -62,11 +59,10 @@ pub(super) fn count_rows(
 
 /// Returns the query for the orphans of a foreign key.
 pub fn orphans_of(schema: &Schema, child: &BTreeTable, key: &ForeignKey) -> Result<String> {
+    let mismatch = |parent: &str| Err(mismatch::error(&child.name, parent));
     match schema.get_btree_table(key.parent_namespace, &key.parent_table) {
-        Some(parent) if !leads_to_key(schema, &parent, key) => Err(mismatch(child, &parent.name)),
-        None if schema.get_view(MAIN, &key.parent_table).is_some() => {
-            Err(mismatch(child, &key.parent_table))
-        }
+        Some(parent) if !leads_to_key(schema, &parent, key) => mismatch(&parent.name),
+        None if schema.get_view(MAIN, &key.parent_table).is_some() => mismatch(&key.parent_table),
         parent => query(database_of(schema), child, key, parent.as_deref()),
     }
 }
@@ -81,13 +77,6 @@ pub fn temporary_orphans(
         .iter()
         .find(|table| table.name.eq_ignore_ascii_case(&key.parent_table));
     query("temp", child, key, parent)
-}
-
-fn mismatch(child: &BTreeTable, parent: &str) -> LimboError {
-    LimboError::ForeignKeyConstraint(format!(
-        "foreign key mismatch - \"{}\" referencing \"{parent}\"",
-        child.name
-    ))
 }
 
 fn query(
@@ -110,30 +99,20 @@ fn query(
     let Some(parent) = parent else {
         return Ok(sql);
     };
-    let columns: Vec<&str> = if key.parent_columns.is_empty() {
-        let primary = parent.primary_key_columns.iter();
-        primary.map(|(column, _)| column.as_str()).collect()
-    } else {
-        key.parent_columns.iter().map(String::as_str).collect()
-    };
+    let columns = mismatch::columns(parent, key);
     if columns.len() != key.child_columns.len() {
-        return Err(mismatch(child, &parent.name));
+        return Err(mismatch::error(&child.name, &parent.name));
     }
     let pairs = columns.iter().zip(key.child_columns.iter());
     // A function result has no affinity, so only the parent's affinity applies.
-    let same: Vec<String> = pairs
-        .map(|(column, child)| {
-            format!(
-                "parent.{} = ifnull({}, NULL)",
-                literal::identifier(column),
-                own(child)
-            )
-        })
-        .collect();
+    let same = pairs.map(|(column, child)| {
+        let column = literal::identifier(column);
+        format!("parent.{column} = ifnull({}, NULL)", own(child))
+    });
     sql.push_str(&format!(
         " AND NOT EXISTS (SELECT 1 FROM {database}.{} AS parent WHERE {})",
         literal::identifier(&parent.name),
-        same.join(" AND ")
+        same.collect::<Vec<_>>().join(" AND ")
     ));
     Ok(sql)
 }

@@ -9,69 +9,30 @@
 //! therefore assigns the child key to itself in this case, so that the engine looks again.
 
 use ferrolite_sql_functions::foreign_keys::ENFORCED;
-use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
-use turso_parser::ast::RefAct;
 
-use super::parent_affinity::{self, PREFIX};
+use super::parent_keys::declared_actions;
+use super::trigger_text::{self, list, parent_changes, update_of_parent};
+use super::{acts, is_generated, resolved_keys};
 
 /// The triggers that the schema needs. An update action changes the row, so its key needs none.
 pub(super) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
-    let mut triggers = Vec::new();
-    for table in schema.tables(MAIN).filter_map(|table| table.btree()) {
-        let is_own = |parent: &str| parent.eq_ignore_ascii_case(&table.name);
-        if !table.foreign_keys.iter().any(|it| is_own(&it.parent_table)) {
-            continue;
-        }
-        let is_generated = |nth: &usize| {
-            table
-                .columns()
-                .get(*nth)
-                .is_some_and(|it| it.is_generated())
-        };
-        let keys = schema.resolved_fks_for_child(MAIN, &table.name, None);
-        for key in keys.iter().flatten() {
-            if is_own(&key.fk.parent_table)
-                && matches!(
-                    super::parent_keys::declared_actions(&key.fk).1,
-                    RefAct::NoAction | RefAct::Restrict
-                )
-                && !key.child_pos.iter().any(is_generated)
-            {
-                triggers.push(trigger(key)?);
-            }
-        }
-    }
-    Ok(triggers)
+    let own = resolved_keys(schema, |child, key| {
+        key.parent_table.eq_ignore_ascii_case(&child.name)
+    });
+    let own = own.filter(|key| !acts(declared_actions(&key.fk).1) && !is_generated(key));
+    own.map(|key| trigger(&key)).collect()
 }
 
 fn trigger(key: &ResolvedFkRef) -> Result<Trigger> {
-    let list = |write: fn(&str, &str) -> String, between| {
-        let pairs = key.fk.child_columns.iter().zip(key.parent_cols.iter());
-        let parts = pairs.map(|(child, parent)| {
-            write(&literal::identifier(child), &literal::identifier(parent))
-        });
-        parts.collect::<Vec<_>>().join(between)
-    };
-    let parents = list(|_, parent| parent.to_owned(), ", ");
-    let changed = list(
-        |_, parent| format!("OLD.{parent} IS NOT NEW.{parent}"),
-        " OR ",
-    );
-    let refers = list(
-        |child, parent| format!("OLD.{parent} = NEW.{child}"),
-        " AND ",
-    );
-    let sets = list(|child, _| format!("{child} = {child}"), ", ");
-    let table = &key.child_table.name;
-    let name = format!("{PREFIX}{table}_{}_own", key.fk.decl_order);
-    let table = literal::identifier(table);
-    let sql = format!(
-        "CREATE TRIGGER {} AFTER UPDATE OF {parents}, rowid ON {table} WHEN ({changed}) AND {refers} AND {ENFORCED}() \
-         BEGIN UPDATE {table} SET {sets} WHERE rowid = NEW.rowid; END",
-        literal::identifier(&name)
-    );
-    parent_affinity::parsed(&name, sql)
+    let (name, table) = (trigger_text::name(key, "own"), &key.child_table.name);
+    let event = format!("AFTER {}", update_of_parent(key));
+    let refers = list(key, " AND ", |child, it| format!("OLD.{it} = NEW.{child}"));
+    let when = format!("({}) AND {refers} AND {ENFORCED}()", parent_changes(key));
+    let sets = list(key, ", ", |child, _| format!("{child} = {child}"));
+    let quoted = literal::identifier(table);
+    let command = format!("UPDATE {quoted} SET {sets} WHERE rowid = NEW.rowid");
+    trigger_text::trigger(&name, &event, table, &when, &command)
 }

@@ -18,18 +18,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ferrolite_sql_functions::foreign_keys::ENFORCED;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
-use limbo_core::schema::{Column, ForeignKey, ResolvedFkRef, Schema, Table, Trigger};
-use limbo_core::{Connection, Dialect as _, LimboError, SqliteDialect};
-use turso_parser::ast::{Cmd, RefAct, Stmt};
+use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
+use limbo_core::{Connection, LimboError};
+use turso_parser::ast::{RefAct, Stmt};
 
 use super::conflicting_rows::{self, Unique};
 use super::replace_reinsert::{self, Replacing};
-use super::{deferred_violations, own_old_key, quoted_names, replace_orphans};
+use super::{
+    all_keys, deferred_violations, is_generated, own_old_key, quoted_names, replace_orphans,
+    resolved_keys, trigger_text,
+};
 
 /// The engine's affinity codes, from no affinity to the numeric ones.
 const NONE: char = '@';
@@ -60,17 +62,13 @@ pub(crate) fn differ_in_type(schema: &Schema, parent: &str) -> bool {
     keys(schema, Some(parent)).next().is_some()
 }
 
-/// A foreign key for which the engine may miss children. Table and column names are quoted.
+/// A foreign key for which the engine may miss children.
 struct Key {
-    name: String,
-    child: String,
-    parent: String,
+    resolved: ResolvedFkRef,
     pairs: Vec<Pair>,
-    /// A column of the child key is generated, so it cannot be written.
-    is_generated: bool,
 }
 
-/// A child column and the parent column that it refers to.
+/// A child column and the parent column that it refers to, both quoted.
 struct Pair {
     child: String,
     parent: String,
@@ -135,25 +133,18 @@ fn exchange(connection: &Arc<Connection>, wanted: Vec<Trigger>) -> Result<bool> 
 
 /// The triggers that the schema needs.
 pub fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
-    let has_keys = |table: &Table| matches!(table, Table::BTree(it) if !it.foreign_keys.is_empty());
-    if !schema.tables(MAIN).any(|table| has_keys(table)) {
+    if all_keys(schema).next().is_none() {
         return Ok(Vec::new());
     }
     let mut triggers = deferred_violations::triggers(schema)?;
     triggers.extend(own_old_key::triggers(schema)?);
     triggers.extend(quoted_names::triggers(schema)?);
     for key in keys(schema, None) {
-        let columns = key.pairs.iter().map(|pair| pair.parent.as_str());
-        let changed: Vec<String> = columns
-            .clone()
-            .map(|column| format!("OLD.{column} IS NOT NEW.{column}"))
-            .collect();
-        // In UPDATE OF, both the engine and SQLite distinguish `rowid` from its alias.
-        let columns: Vec<&str> = columns.chain(["rowid"]).collect();
-        let update = format!("UPDATE OF {}", columns.join(", "));
+        let update = trigger_text::update_of_parent(&key.resolved);
+        let changed = trigger_text::parent_changes(&key.resolved);
         let old = |column: &str| format!("OLD.{column}");
         triggers.push(key.trigger("deleted", "DELETE", "TRUE", old)?);
-        triggers.push(key.trigger("updated", &update, &changed.join(" OR "), old)?);
+        triggers.push(key.trigger("updated", &update, &changed, old)?);
     }
     Ok(triggers)
 }
@@ -193,23 +184,15 @@ pub fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> {
 
 /// Returns the keys for which the engine may miss children, optionally only those that refer to `parent`.
 fn keys<'a>(schema: &'a Schema, parent: Option<&'a str>) -> impl Iterator<Item = Key> + 'a {
-    let is_asked = move |key: &ForeignKey| {
+    let resolved = resolved_keys(schema, move |_, key| {
         parent.is_none_or(|parent| key.parent_table.eq_ignore_ascii_case(parent))
-    };
-    let tables = schema.tables(MAIN).filter_map(|table| table.btree());
-    let children = tables.filter(move |table| table.foreign_keys.iter().any(|key| is_asked(key)));
-    children.flat_map(move |child| {
-        // The engine rejects a key that does not resolve.
-        let found = schema.resolved_fks_for_child(MAIN, &child.name, None);
-        let found = found.iter().flatten().filter(|key| is_asked(&key.fk));
-        let keys: Vec<Key> = found.filter_map(|key| Key::of(key, schema)).collect();
-        keys
-    })
+    });
+    resolved.filter_map(|key| Key::of(key, schema))
 }
 
 impl Key {
     /// Returns the key if the engine may miss children for it.
-    fn of(key: &ResolvedFkRef, schema: &Schema) -> Option<Self> {
+    fn of(key: ResolvedFkRef, schema: &Schema) -> Option<Self> {
         let parent = schema.get_btree_table(key.fk.parent_namespace, &key.fk.parent_table)?;
         let pairs = key.fk.child_columns.iter().zip(key.parent_cols.iter());
         let pairs = pairs.map(|(child, column)| {
@@ -226,15 +209,8 @@ impl Key {
         });
         let pairs: Vec<Pair> = pairs.collect();
         let is_alike = pairs.iter().all(|pair| pair.compared == Comparison::Same);
-        let mut columns = key
-            .child_pos
-            .iter()
-            .map(|nth| key.child_table.columns().get(*nth));
-        (!is_alike).then(|| Self {
-            is_generated: columns.any(|column| column.is_some_and(Column::is_generated)),
-            name: format!("{PREFIX}{}_{}", key.child_table.name, key.fk.decl_order),
-            child: literal::identifier(&key.child_table.name),
-            parent: literal::identifier(&key.fk.parent_table),
+        (!is_alike).then_some(Self {
+            resolved: key,
             pairs,
         })
     }
@@ -248,12 +224,8 @@ impl Key {
         when: &str,
         old: impl Fn(&str) -> String,
     ) -> Result<Trigger> {
-        let Self {
-            child,
-            parent,
-            pairs,
-            ..
-        } = self;
+        let (key, pairs) = (&self.resolved, &self.pairs);
+        let child = literal::identifier(&key.child_table.name);
         let list = |write: &dyn Fn(&Pair, &str) -> String, between| {
             let parts = pairs.iter().map(|pair| write(pair, &old(&pair.parent)));
             parts.collect::<Vec<_>>().join(between)
@@ -267,17 +239,14 @@ impl Key {
             }
             _ => String::new(),
         };
-        let name = format!("{}_{name}", self.name);
-        let command = match self.is_generated {
+        let command = match is_generated(key) {
             true => format!("SELECT RAISE(ABORT, 'FOREIGN KEY constraint failed') FROM {child}"),
             false => format!("UPDATE {child} SET {sets}"),
         };
-        let sql = format!(
-            "CREATE TRIGGER {} BEFORE {event} ON {parent} WHEN {ENFORCED}() AND ({when}) BEGIN \
-             {command} WHERE {same}{texts_only} AND NOT ({found}); END",
-            literal::identifier(&name)
-        );
-        parsed(&name, sql)
+        let command = format!("{command} WHERE {same}{texts_only} AND NOT ({found})");
+        let (event, when) = (format!("BEFORE {event}"), format!("({when})"));
+        let name = trigger_text::name(key, name);
+        trigger_text::enforcing(&name, &event, &key.fk.parent_table, &when, &command)
     }
 }
 
@@ -311,14 +280,6 @@ impl Pair {
     /// Returns the condition under which the engine does. In a trigger command, a value of OLD has no affinity.
     fn to_engine(&self, old: &str) -> String {
         format!("{old} = {}", self.child)
-    }
-}
-
-/// Parses the text of an internal trigger.
-pub(crate) fn parsed(name: &str, sql: String) -> Result<Trigger> {
-    match SqliteDialect.parse(&sql)?.0 {
-        Some(Cmd::Stmt(stmt)) => trigger_of(name, stmt, sql),
-        _ => Err(LimboError::InternalError(format!("no trigger: {sql}"))),
     }
 }
 

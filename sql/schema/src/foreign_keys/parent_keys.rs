@@ -97,7 +97,7 @@ fn works_unnamed(key: &ForeignKey, parent: &BTreeTable, columns: &[String]) -> b
         && pairs.all(|((own, _), name)| own.eq_ignore_ascii_case(name));
     // In a composite key, only update actions and the name `rowid` itself are affected.
     let is_unaffected = columns.len() > 1
-        && matches!(key.on_update, RefAct::NoAction | RefAct::Restrict)
+        && !super::acts(key.on_update)
         && !columns.iter().any(|it| it.eq_ignore_ascii_case("rowid"));
     is_primary && (parent.get_rowid_alias_column().is_some() || is_unaffected)
 }

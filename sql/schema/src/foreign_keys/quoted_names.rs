@@ -12,8 +12,6 @@
 
 use std::sync::Arc;
 
-use ferrolite_sql_functions::foreign_keys::ENFORCED;
-use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser::schema_text::begins_with_quote;
 use ferrolite_sql_text::literal;
@@ -21,12 +19,7 @@ use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema, Trigger}
 use turso_parser::ast::RefAct;
 
 use super::conflicting_rows::Unique;
-use super::parent_affinity::{self, PREFIX};
-use super::parent_keys;
-
-fn acts(action: RefAct) -> bool {
-    !matches!(action, RefAct::NoAction | RefAct::Restrict)
-}
+use super::{acts, parent_keys, resolved_keys, trigger_text};
 
 /// Removes the actions that the engine cannot compile from a table's keys.
 pub fn remove_actions(table: &mut Arc<BTreeTable>, schema: &Schema) {
@@ -52,16 +45,8 @@ fn keys(schema: &Schema) -> impl Iterator<Item = (ResolvedFkRef, ForeignKey)> {
         let is_same = (declared.on_delete, declared.on_update) == (key.on_delete, key.on_update);
         (!is_same).then_some(declared)
     };
-    let tables = schema.tables(MAIN).filter_map(|table| table.btree());
-    let children =
-        tables.filter(move |it| it.foreign_keys.iter().any(|key| removed(key).is_some()));
-    // The engine rejects a key that does not resolve.
-    let resolved =
-        children.flat_map(|child| schema.resolved_fks_for_child(MAIN, &child.name, None));
-    resolved.flatten().filter_map(move |key| {
-        let declared = removed(&key.fk)?;
-        Some((key, declared))
-    })
+    let resolved = resolved_keys(schema, move |_, key| removed(key).is_some());
+    resolved.filter_map(move |key| removed(&key.fk).map(|declared| (key, declared)))
 }
 
 /// The triggers that the schema needs.
@@ -73,17 +58,9 @@ pub(super) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
             triggers.push(trigger(&key, "deleted", "AFTER DELETE", "TRUE", &command)?);
         }
         if acts(declared.on_update) {
-            let parents = key.parent_cols.iter().map(|it| literal::identifier(it));
-            let changed = parents.map(|column| format!("OLD.{column} IS NOT NEW.{column}"));
-            let changed = changed.collect::<Vec<_>>().join(" OR ");
+            let when = trigger_text::parent_changes(&key);
             let command = command(&key, declared.on_update, false);
-            triggers.push(trigger(
-                &key,
-                "updated",
-                "AFTER UPDATE",
-                &changed,
-                &command,
-            )?);
+            triggers.push(trigger(&key, "updated", "AFTER UPDATE", &when, &command)?);
         }
     }
     Ok(triggers)
@@ -150,12 +127,7 @@ fn trigger(
     when: &str,
     command: &str,
 ) -> Result<Trigger> {
-    let (child, number) = (&key.child_table.name, key.fk.decl_order);
-    let name = format!("{PREFIX}{child}_{number}_quoted_{name}");
-    let sql = format!(
-        "CREATE TRIGGER {} {event} ON {} WHEN {ENFORCED}() AND ({when}) BEGIN {command}; END",
-        literal::identifier(&name),
-        literal::identifier(&key.fk.parent_table),
-    );
-    parent_affinity::parsed(&name, sql)
+    let name = trigger_text::name(key, &format!("quoted_{name}"));
+    let when = format!("({when})");
+    trigger_text::enforcing(&name, event, &key.fk.parent_table, &when, command)
 }

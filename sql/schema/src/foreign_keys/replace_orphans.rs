@@ -19,17 +19,17 @@
 
 use std::collections::BTreeSet;
 
-use ferrolite_sql_functions::foreign_keys::{CHECK_REPLACED, ENFORCED, RECORD_REPLACED};
+use ferrolite_sql_functions::foreign_keys::{CHECK_REPLACED, RECORD_REPLACED};
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
-use ferrolite_sql_text::literal;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::{RefAct, TriggerCmd};
 
 use super::conflicting_rows::Unique;
-use super::deferred_violations::{self, OrphanRecorder};
+use super::deferred_violations::{self, OrphanRecorder, note_parents};
 use super::parent_affinity::{self, PREFIX};
 use super::replace_reinsert::Replacing;
+use super::trigger_text::enforcing;
 
 /// Returns the triggers that a table needs while an INSERT may replace its rows. Keys must be recorded before they are
 /// checked, and of two triggers the later one runs first.
@@ -53,28 +53,19 @@ pub(crate) fn triggers(
         for other in written_before(schema, table) {
             note_others(schema, &other, &mut noting)?;
             for key in to(schema, &other) {
-                deferred_violations::note_parents(
-                    schema,
-                    &key,
-                    true,
-                    RECORD_REPLACED,
-                    &mut noting,
-                )?;
+                note_parents(schema, &key, true, RECORD_REPLACED, &mut noting)?;
             }
         }
     }
     for key in &keys {
         let noted = OrphanRecorder::new(schema, key, true, RECORD_REPLACED)?;
-        noted.replaced(table, "INSERT", unique, &mut noting)?;
+        noted.replaced("INSERT", unique, &mut noting)?;
     }
     if !noting.is_empty() {
         let name = format!("{PREFIX}{table}_left");
-        let sql = format!(
-            "CREATE TRIGGER {} AFTER INSERT ON {} WHEN {ENFORCED}() AND {CHECK_REPLACED}(NEW.rowid) BEGIN SELECT 1; END",
-            literal::identifier(&name),
-            literal::identifier(table)
-        );
-        noting.insert(0, parent_affinity::parsed(&name, sql)?);
+        let when = format!("{CHECK_REPLACED}(NEW.rowid)");
+        let check = enforcing(&name, "AFTER INSERT", table, &when, "SELECT 1")?;
+        noting.insert(0, check);
     }
     Ok(noting)
 }

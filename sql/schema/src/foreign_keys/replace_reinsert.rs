@@ -10,15 +10,16 @@
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::{self, settings};
-use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
-use ferrolite_sql_syntax::ast::tables::{finds_one_row, replaces_always};
+use ferrolite_sql_syntax::ast::scope::is_rowid;
+use ferrolite_sql_syntax::ast::tables::{finds_one_row, has_deferred_actions, replaces_always};
+use ferrolite_sql_syntax::ast::upserts;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::{
     InsertBody, Name, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
 };
 
 use super::parent_affinity::is_internal;
-use super::{defer_pragma, mismatch};
+use super::{all_keys, defer_pragma, mismatch};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Operation {
@@ -96,7 +97,7 @@ pub fn endangered(schema: &Schema, stmt: &Stmt) -> Vec<String> {
         let mut caused = caused.iter();
         caused.any(|back| back.gives_key && back.table == *table)
     };
-    let writes = with_consequences(schema, vec![statement]).into_iter();
+    let writes = with_consequences(schema, [statement]).into_iter();
     let replaced = writes.filter(|it| it.replaces).map(|it| it.table);
     replaced.filter(is_written_back).collect()
 }
@@ -124,7 +125,7 @@ pub(crate) fn replacing(schema: &Schema, stmt: &Stmt) -> Vec<Replacing> {
     let is_one = matches!(stmt, Stmt::Insert { body, .. } if mismatch::is_one_row(body));
     let triggers = schema.triggers(MAIN).any(|trigger| !is_internal(trigger));
     let writes = match triggers {
-        true => with_consequences(schema, vec![statement]),
+        true => with_consequences(schema, [statement]),
         // Foreign key actions insert no rows.
         false => vec![complete(schema, statement)],
     };
@@ -132,11 +133,7 @@ pub(crate) fn replacing(schema: &Schema, stmt: &Stmt) -> Vec<Replacing> {
     for (nth, write) in writes.into_iter().enumerate() {
         let is_multi_row = nth > 0 || !is_one;
         let inserts = write.operation == Operation::Insert;
-        if !write.replaces
-            || write
-                .on_conflict
-                .is_some_and(|on_conflict| on_conflict != ResolveType::Replace)
-        {
+        if !write.replaces || !matches!(write.on_conflict, None | Some(ResolveType::Replace)) {
             continue;
         }
         let known = |known: &&mut Replacing| known.table == write.table && known.inserts == inserts;
@@ -155,14 +152,9 @@ pub(crate) fn replacing(schema: &Schema, stmt: &Stmt) -> Vec<Replacing> {
 /// Whether a statement may insert into or delete from `table` through triggers and foreign keys. Updates are ignored,
 /// because they need not change a key.
 pub(crate) fn causes(schema: &Schema, stmt: &Stmt, table: &str) -> bool {
-    let Some(statement) = written(schema, stmt) else {
-        return false;
-    };
-    let all = with_consequences(schema, vec![statement]);
-    let mut caused = all.iter().skip(1);
-    caused.any(|write| {
-        write.operation != Operation::Update && write.table.eq_ignore_ascii_case(table)
-    })
+    let writes = with_consequences(schema, written(schema, stmt));
+    let mut caused = writes.iter().skip(1);
+    caused.any(|it| it.operation != Operation::Update && it.table.eq_ignore_ascii_case(table))
 }
 
 /// Whether a statement may cause an action of a deferred foreign key, or replace a parent row of one. The engine then
@@ -187,12 +179,8 @@ pub fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
 
 /// Whether a statement may write to its own table again through triggers and foreign keys.
 pub(crate) fn leads_back(schema: &Schema, stmt: &Stmt) -> bool {
-    let Some(statement) = written(schema, stmt) else {
-        return false;
-    };
-    let table = statement.table.clone();
-    let all = with_consequences(schema, vec![statement]);
-    all.iter().skip(1).any(|write| write.table == table)
+    let writes = with_consequences(schema, written(schema, stmt));
+    matches!(&*writes, [own, caused @ ..] if caused.iter().any(|it| it.table == own.table))
 }
 
 /// Returns the tables that a statement may write to, if it may violate a foreign key with one row and resolve the
@@ -212,7 +200,7 @@ pub fn may_resolve_violation(schema: &Schema, stmt: &Stmt, commits: bool) -> Opt
         rewrites = assigns_key(schema, &own, &update.sets)
             && !condition.is_some_and(|it| finds_one_row(it, schema, &table));
     }
-    let writes = with_consequences(schema, vec![statement]);
+    let writes = with_consequences(schema, [statement]);
     // A single row may replace both a parent and its child.
     let is_tree = schema.get_btree_table(MAIN, &own).is_some_and(|table| {
         let mut keys = table.foreign_keys.iter();
@@ -223,42 +211,32 @@ pub fn may_resolve_violation(schema: &Schema, stmt: &Stmt, commits: bool) -> Opt
         return None;
     }
     let times = |name: &str| {
-        let writes = writes.iter();
-        writes
-            .filter(|write| write.table.eq_ignore_ascii_case(name))
-            .count()
+        let is_it = |write: &&Write| write.table.eq_ignore_ascii_case(name);
+        writes.iter().filter(is_it).count()
     };
-    let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
-    let may_resolve_violation = tables.any(|child| {
-        let mut keys = child
-            .foreign_keys
-            .iter()
-            .filter(|key| commits || !key.deferred);
-        keys.any(|key| {
-            // A later row of the statement may replace an earlier one, or the parent that an earlier one has removed.
-            let is_own = |name: &str| rewrites && name.eq_ignore_ascii_case(&own);
-            is_own(&child.name)
-                || is_own(&key.parent_table)
-                // A later write to a child or a parent may undo an earlier one.
-                || times(&child.name) > 1
-                || times(&key.parent_table) > 1
-                || times(&child.name) > 0 && times(&key.parent_table) > 0
-        })
+    let mut keys = all_keys(schema).filter(|(_, key)| commits || !key.deferred);
+    let may_resolve_violation = keys.any(|(child, key)| {
+        // A later row of the statement may replace an earlier one, or the parent that an earlier one has removed.
+        let is_own = |name: &str| rewrites && name.eq_ignore_ascii_case(&own);
+        is_own(&child.name)
+            || is_own(&key.parent_table)
+            // A later write to a child or a parent may undo an earlier one.
+            || times(&child.name) > 1
+            || times(&key.parent_table) > 1
+            || times(&child.name) > 0 && times(&key.parent_table) > 0
     });
     may_resolve_violation.then(|| writes.into_iter().map(|write| write.table).collect())
 }
 
 /// Returns the tables that a statement may write to, if any of them is the parent or child of an immediate foreign key.
 pub fn may_violate(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
-    let writes = with_consequences(schema, vec![written(schema, stmt)?]);
+    let writes = with_consequences(schema, [written(schema, stmt)?]);
     let touched: Vec<String> = writes.into_iter().map(|write| write.table).collect();
     let is_touched = |name: &str| touched.iter().any(|own| own.eq_ignore_ascii_case(name));
-    let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
-    let may_violate = tables.any(|child| {
-        let mut keys = child.foreign_keys.iter().filter(|key| !key.deferred);
-        keys.any(|key| is_touched(&child.name) || is_touched(&key.parent_table))
-    });
-    may_violate.then_some(touched)
+    all_keys(schema)
+        .filter(|(_, key)| !key.deferred)
+        .any(|(child, key)| is_touched(&child.name) || is_touched(&key.parent_table))
+        .then_some(touched)
 }
 
 /// Returns the table of each write that a statement may cause.
@@ -312,8 +290,7 @@ fn all_writes(schema: &Schema, stmt: &Stmt) -> Vec<Write> {
 
 /// The updates that the DO UPDATE clauses of an upsert make.
 fn upserted(schema: &Schema, table: &str, upsert: &Upsert) -> Vec<Write> {
-    let clauses = std::iter::successors(Some(upsert), |upsert| upsert.next.as_deref());
-    let updates = clauses.filter_map(|upsert| match &upsert.do_clause {
+    let updates = upserts::clauses(Some(upsert)).filter_map(|upsert| match &upsert.do_clause {
         UpsertDo::Set { sets, .. } => Some(Write {
             gives_key: assigns_key(schema, table, sets),
             ..Write::new(table, Operation::Update)
@@ -358,12 +335,11 @@ fn may_conflict(schema: &Schema, table: &str, stmt: &Stmt) -> bool {
         }
         Stmt::Update(update) => {
             let mut unique = schema.get_indices(MAIN, table).filter(|index| index.unique);
-            let set = update.sets.iter().flat_map(|set| &set.col_names);
             // The key of a partial or expression index may depend on any column.
             unique.any(|index| {
                 let mut columns = index.columns.iter();
                 index.where_clause.is_some() || columns.any(|column| column.expr.is_some())
-            }) || is_key(schema, table, set.map(Name::as_str))
+            }) || assigns_key(schema, table, &update.sets)
         }
         _ => false,
     }
@@ -388,7 +364,7 @@ fn complete(schema: &Schema, write: Write) -> Write {
 }
 
 /// Returns these writes, and all writes that they may cause through triggers and foreign keys.
-fn with_consequences(schema: &Schema, writes: Vec<Write>) -> Vec<Write> {
+fn with_consequences(schema: &Schema, writes: impl IntoIterator<Item = Write>) -> Vec<Write> {
     // Each write is listed once, so it must be completed before it is compared with others.
     let complete = |write| complete(schema, write);
     let mut writes: Vec<Write> = writes.into_iter().map(complete).collect();
@@ -490,7 +466,7 @@ fn action(key: &ResolvedFkRef, operation: Operation) -> Option<RefAct> {
         Operation::Delete => on_delete,
         Operation::Update => on_update,
     };
-    (!matches!(action, RefAct::NoAction | RefAct::Restrict)).then_some(action)
+    super::acts(action).then_some(action)
 }
 
 /// Whether one of the columns is part of a key of the table.
@@ -506,7 +482,7 @@ fn is_key<'a>(schema: &Schema, table: &str, columns: impl Iterator<Item = &'a st
     columns.any(|column| {
         let is_it = |name: &str| name.eq_ignore_ascii_case(&column);
         let alias = known.columns().iter().find(|it| it.is_rowid_alias());
-        matches!(column.as_str(), "rowid" | "oid" | "_rowid_")
+        is_rowid(&column)
             || alias.is_some_and(|it| it.name.as_deref().is_some_and(is_it))
             || unique().any(|it| is_it(&it.name))
     })

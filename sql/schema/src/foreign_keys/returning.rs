@@ -21,7 +21,7 @@ use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use ferrolite_sql_runtime::error::code;
 use ferrolite_sql_runtime::transaction;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::{Connection, LimboError, Value};
+use limbo_core::{Connection, LimboError, Register, Value};
 
 use super::orphan_queries;
 
@@ -39,24 +39,6 @@ impl Drop for Retrying {
     }
 }
 
-/// A function that fails if its queries find more orphans than before the statement.
-#[derive(Debug, Clone)]
-struct Check {
-    queries: Vec<String>,
-    before: i64,
-}
-
-impl Check {
-    fn run(&self, connection: &Arc<Connection>) -> Result<Value> {
-        let prepare = |sql: &str| transaction::part(connection, sql);
-        if orphan_queries::count_rows(&self.queries, prepare)? > self.before {
-            let message = "FOREIGN KEY constraint failed".to_owned();
-            return Err(LimboError::ForeignKeyConstraint(message));
-        }
-        Ok(Value::Null)
-    }
-}
-
 /// Runs `act`, which compiles and starts a statement. That statement fails if it adds to the orphans that `queries` find.
 pub fn with_check<T>(
     connection: &Arc<Connection>,
@@ -65,11 +47,16 @@ pub fn with_check<T>(
     act: impl FnOnce() -> T,
 ) -> Result<T> {
     let before = orphan_queries::count_rows(&queries, |sql| connection.prepare(sql))?;
-    let check = Check { queries, before };
+    let check = move |connection: &Arc<Connection>, _: &[Register]| {
+        if orphan_queries::count_rows(&queries, |sql| transaction::part(connection, sql))? > before
+        {
+            let message = "FOREIGN KEY constraint failed".to_owned();
+            return Err(LimboError::ForeignKeyConstraint(message));
+        }
+        Ok(Value::Null)
+    };
     // The registers are chosen when the program is edited.
-    let call = native::call(connection, "ferrolite_orphans", (0, 0), 0, move |it, _| {
-        check.run(it)
-    })?;
+    let call = native::call(connection, "ferrolite_orphans", (0, 0), 0, check)?;
     let _retrying = Retrying;
     CHECK.set(Some((call, covers_deferred)));
     Ok(act())

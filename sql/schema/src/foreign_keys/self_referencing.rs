@@ -12,16 +12,15 @@
 //! or if all rows are deleted or keys change, the table is scanned once at the end instead. For a single row that is
 //! found by its key, the engine checks the children itself.
 
-use std::sync::Arc;
-
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_syntax::ast::tables::finds_one_row;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema};
-use turso_parser::ast::{Name, Stmt};
+use turso_parser::ast::Stmt;
 
 use super::{defer_pragma, deferred_violations, orphan_queries, parent_affinity, replace_reinsert};
+use crate::table_syntax::assigns;
 
 /// A self-referencing table whose rows a statement deletes or gives new keys, without writing to it in any other way.
 #[derive(Debug)]
@@ -43,7 +42,8 @@ fn own_keys(schema: &Schema, table: &str) -> Vec<ResolvedFkRef> {
 }
 
 impl Tree {
-    pub(crate) fn of(stmt: &Stmt, schema: &Schema) -> Option<Self> {
+    /// Returns the self-referencing table that a statement deletes from or updates, if this optimization applies.
+    pub fn of(stmt: &Stmt, schema: &Schema) -> Option<Self> {
         let (name, condition, returning, sets) = match stmt {
             Stmt::Delete {
                 tbl_name,
@@ -73,12 +73,8 @@ impl Tree {
                     || !keys.all(|key| deferred_violations::is_found_by_index(schema, key))
             }
             Some(sets) => {
-                let mut set = sets.iter().flat_map(|set| &set.col_names);
-                let is_parent = |name: &Name| {
-                    let mut parents = keys.iter().flat_map(|key| key.parent_cols.iter());
-                    parents.any(|parent| parent.eq_ignore_ascii_case(name.as_str()))
-                };
-                if !set.any(is_parent) {
+                let mut parents = keys.iter().flat_map(|key| key.parent_cols.iter());
+                if !parents.any(|parent| assigns(sets, parent)) {
                     return None;
                 }
                 true
@@ -173,9 +169,4 @@ pub enum Orphans {
     /// The current number of orphans. Some may have existed before.
     Left(i64),
     Unknown,
-}
-
-/// Returns the self-referencing table that a statement deletes from or updates, if this optimization applies.
-pub fn of(stmt: &Stmt, schema: &Schema) -> Option<Arc<Tree>> {
-    Tree::of(stmt, schema).map(Arc::new)
 }

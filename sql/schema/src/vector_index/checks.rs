@@ -19,7 +19,7 @@ use ferrolite_sql_runtime::context::Result;
 use limbo_core::schema::Index;
 use limbo_core::{Connection, Register, TEMP_DB_ID, Value, ValueRef};
 
-use super::{RowQuery, VectorIndex, marker};
+use super::{VectorIndex, marker};
 
 pub fn applies(program: &PreparedProgram) -> bool {
     programs::cursors(program)
@@ -68,12 +68,7 @@ pub fn edit(program: &mut PreparedProgram, connection: &Arc<Connection>) -> Resu
                 return Err(super::invalid("not supported in an attached database"));
             }
             if let Some(index) = VectorIndex::of(&index, &table, database == TEMP_DB_ID)? {
-                let query = index.query(registers.is_some())?;
-                Check {
-                    shared: Arc::new((index, query)),
-                    registers,
-                }
-                .insert(program, address, connection)?;
+                add_check(program, connection, address, index, registers)?;
             }
         }
     }
@@ -90,37 +85,30 @@ fn opened(program: &PreparedProgram) -> impl Iterator<Item = (usize, usize)> {
     })
 }
 
-/// A function whose arguments are the program's registers from the first on.
-#[derive(Debug, Clone)]
-struct Check {
-    shared: Arc<(VectorIndex, RowQuery)>,
-    /// The registers with the rowid and the record of the written row; `None` to check all rows.
-    registers: Option<(usize, usize)>,
-}
-
-impl Check {
-    /// Makes the check follow the instruction at `address`.
-    fn insert(
-        self,
-        program: &mut PreparedProgram,
-        address: usize,
-        connection: &Arc<Connection>,
-    ) -> Result {
-        let count = self
-            .registers
-            .map_or(0, |(rowid, record)| rowid.max(record) + 1);
-        let unused = programs::allocate(program, 1);
-        let call = native::call(
-            connection,
-            "ferrolite_check_vector",
-            (0, count),
-            unused,
-            move |connection, it| self.run(connection, it),
-        )?;
-        let moved = programs::replace(program, address, goto(programs::len(program)))?;
-        programs::append(program, [moved, call, goto(address + 1)]);
-        Ok(())
-    }
+/// Makes a check follow the instruction at `address`. `written` are the registers with the rowid and the record of the
+/// written row, or `None` to check all rows.
+fn add_check(
+    program: &mut PreparedProgram,
+    connection: &Arc<Connection>,
+    address: usize,
+    index: VectorIndex,
+    written: Option<(usize, usize)>,
+) -> Result {
+    let query = index.query(written.is_some())?;
+    let check = move |connection: &Arc<Connection>, registers: &[Register]| {
+        if !is_valid(&index, written.and_then(|it| registers.get(it.1))) {
+            let rowid = written.and_then(|it| Some(registers.get(it.0)?.get_value()));
+            query.run(connection, rowid, &mut |_, it| index.column_type.check(it))?;
+        }
+        Ok(Value::Null)
+    };
+    // The arguments are the program's registers from the first on.
+    let count = written.map_or(0, |(rowid, record)| rowid.max(record) + 1);
+    let (name, unused) = ("ferrolite_check_vector", programs::allocate(program, 1));
+    let call = native::call(connection, name, (0, count), unused, check)?;
+    let moved = programs::replace(program, address, goto(programs::len(program)))?;
+    programs::append(program, [moved, call, goto(address + 1)]);
+    Ok(())
 }
 
 /// Returns whether the record alone shows that a row is valid. Otherwise the query decides, which evaluates generated
@@ -136,21 +124,5 @@ fn is_valid(index: &VectorIndex, record: Option<&Register>) -> bool {
             .check(ferrolite_search::ValueRef::Blob(blob))
             .is_ok(),
         _ => false,
-    }
-}
-
-impl Check {
-    fn run(&self, connection: &Arc<Connection>, registers: &[Register]) -> Result<Value> {
-        let (index, query) = &*self.shared;
-        if !is_valid(index, self.registers.and_then(|it| registers.get(it.1))) {
-            let rowid = self
-                .registers
-                .and_then(|it| registers.get(it.0))
-                .map(Register::get_value);
-            query.run(connection, rowid, &mut |_, vector| {
-                index.column_type.check(vector)
-            })?;
-        }
-        Ok(Value::Null)
     }
 }

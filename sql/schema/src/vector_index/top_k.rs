@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ferrolite_search::Store;
 use ferrolite_search::vector::Nearest;
+use ferrolite_sql_functions::table_arguments::{passing, usable_equalities};
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::virtual_tables::State;
@@ -13,9 +14,7 @@ use ferrolite_sql_runtime::virtual_tables::store::{SessionStore, borrowed, engin
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, InternalVirtualTable, InternalVirtualTableCursor, LimboError, Value};
 use parking_lot::RwLock;
-use turso_ext::{
-    ConstraintInfo, ConstraintOp, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode,
-};
+use turso_ext::{ConstraintInfo, IndexInfo, OrderByInfo, ResultCode};
 
 use super::row_query::Visitor;
 use super::{RowQuery, VectorIndex, page_scan};
@@ -54,34 +53,12 @@ impl InternalVirtualTable for TopK {
         constraints: &[ConstraintInfo],
         _: &[OrderByInfo],
     ) -> std::result::Result<IndexInfo, ResultCode> {
-        let mut usages = vec![
-            ConstraintUsage {
-                argv_index: None,
-                omit: false
-            };
-            constraints.len()
-        ];
-        let mut count = 0;
+        let mut given = Vec::new();
         for column in 1..=3 {
-            let candidates = constraints.iter().zip(&mut usages);
-            let candidates =
-                candidates.filter(|(it, _)| it.column_index == column && it.op == ConstraintOp::Eq);
-            match candidates.min_by_key(|(it, _)| !it.usable) {
-                Some((constraint, _)) if !constraint.usable => {
-                    return Err(ResultCode::ConstraintViolation);
-                }
-                Some((_, usage)) => {
-                    count += 1;
-                    *usage = ConstraintUsage {
-                        argv_index: Some(count),
-                        omit: true,
-                    };
-                }
-                None => {}
-            }
+            given.extend(usable_equalities(constraints, column)?.next());
         }
         Ok(IndexInfo {
-            constraint_usages: usages,
+            constraint_usages: passing(constraints, &given),
             estimated_rows: 10,
             ..IndexInfo::default()
         })

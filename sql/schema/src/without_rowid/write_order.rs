@@ -14,21 +14,24 @@
 
 use std::sync::Arc;
 
-use ferrolite_sql_bytecode::instructions::narrow;
-use ferrolite_sql_bytecode::instructions::{add_cursor, index_of, numbered, table_of};
-use ferrolite_sql_bytecode::programs;
-use ferrolite_sql_bytecode::programs::{allocate, append, at, goto, replace, target};
+use ferrolite_sql_bytecode::instructions::{
+    add_cursor, copy, index_of, narrow, numbered, table_of,
+};
+use ferrolite_sql_bytecode::programs::{self, allocate, append, at, goto, replace, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
-use ferrolite_sql_bytecode::{BranchOffset, CursorType, Insn, PreparedProgram, SorterOpenData};
+use ferrolite_sql_bytecode::{
+    BranchOffset, CursorType, Insn, PreparedProgram, SorterOpenData, seeks,
+};
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::tables::{finds_one_row, has_rowid};
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::LimboError;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, PseudoCursorType, Schema};
-use turso_parser::ast::{Expr, Literal, OneSelect, ResultColumn, Stmt};
+use turso_parser::ast::{Expr, Literal, Stmt};
 
 use super::{is_primary_key, primary_key_columns};
+use crate::table_syntax::assigns;
 
 /// The engine's name for the ephemeral table in which an UPDATE collects its rows.
 const COLLECTED: &str = "ephemeral_scratch";
@@ -44,23 +47,13 @@ pub fn collect_rows(stmt: &mut Stmt, schema: &Schema) {
         return;
     };
     let unique = schema.get_indices(MAIN, &table.name).filter(|it| it.unique);
-    let assigns_unique = unique.flat_map(|index| &index.columns).any(|column| {
-        let mut assigned = update.sets.iter().flat_map(|set| &set.col_names);
-        assigned.any(|name| name.as_str().eq_ignore_ascii_case(&column.name))
-    });
+    let mut columns = unique.flat_map(|index| &index.columns);
+    let assigns_unique = columns.any(|column| assigns(&update.sets, &column.name));
     let condition = update.where_clause.as_deref();
     if !assigns_unique || condition.is_some_and(|it| finds_one_row(it, schema, &table)) {
         return;
     }
-    let one = Box::new(Expr::Literal(Literal::Numeric("1".to_owned())));
-    let query = properties::alone(OneSelect::Select {
-        distinctness: None,
-        columns: vec![ResultColumn::Expr(one, None)],
-        from: None,
-        where_clause: None,
-        group_by: None,
-        window_clause: Vec::new(),
-    });
+    let query = properties::select_value(Expr::Literal(Literal::Numeric("1".to_owned())));
     let subquery = Some(Box::new(Expr::Subquery(Box::new(query))));
     update.where_clause = properties::both(update.where_clause.take(), subquery);
 }
@@ -160,7 +153,7 @@ fn sort_update(
         return Err(unknown_loop());
     };
 
-    let (advance, fetch) = sorter.append_fetch(program, end)?;
+    let (advance, fetch) = sorter.append_fetch(program, end);
     let seek = Insn::NotExists {
         cursor: collected,
         rowid_reg: sorter.rowid(),
@@ -204,13 +197,8 @@ fn sort_update(
         dest: sorter.rowid(),
     };
     append(program, [read]);
-    sorter.append_insert(program, visit)?;
-    let repeat = Insn::Next {
-        cursor_id: collected,
-        pc_if_next: target(each),
-        fullscan: false,
-        is_index: false,
-    };
+    sorter.append_insert(program, visit);
+    let repeat = seeks::advance(collected, false, true, false, each);
     append(program, [repeat, sorter.sort(end), goto(fetch)]);
 
     replace(program, rewind, goto(fill))?;
@@ -233,7 +221,7 @@ fn sort_delete(
         return Err(unknown_loop());
     }
 
-    let (advance, fetch) = sorter.append_fetch(program, end)?;
+    let (advance, fetch) = sorter.append_fetch(program, end);
     append(program, [sorter.copy_rowid(visit), goto(visit.address + 1)]);
 
     let sort = programs::len(program);
@@ -248,7 +236,7 @@ fn sort_delete(
         dest_reg: sorter.rowid(),
     };
     append(program, [read]);
-    sorter.append_insert(program, visit)?;
+    sorter.append_insert(program, visit);
     append(program, [goto(each)]);
 
     replace(program, visit.address, goto(fill))?;
@@ -303,11 +291,7 @@ impl Sorter {
     }
 
     fn copy_rowid(&self, visit: &Visit) -> Insn {
-        Insn::Copy {
-            src_reg: self.rowid(),
-            dst_reg: visit.rowid,
-            extra_amount: 0,
-        }
+        copy(self.rowid(), visit.rowid, 1)
     }
 
     fn open(&self) -> [Insn; 2] {
@@ -334,7 +318,7 @@ impl Sorter {
     }
 
     /// Appends the instructions that add the row with the rowid in [`rowid`](Self::rowid).
-    fn append_insert(&self, program: &mut PreparedProgram, visit: &Visit) -> Result {
+    fn append_insert(&self, program: &mut PreparedProgram, visit: &Visit) {
         let reads = self.key.iter().zip(self.fields..);
         let reads = reads.map(|(column, dest)| Insn::Column {
             cursor_id: visit.cursor,
@@ -361,16 +345,11 @@ impl Sorter {
             target_pc: target(programs::len(program) + 1 + self.key.len() + insert.len()),
         };
         append(program, [seek].into_iter().chain(reads).chain(insert));
-        Ok(())
     }
 
     /// Appends the instructions that load a record into the fields. Returns their entry points for the next record and
     /// for the current one. After the last record they jump to `end`.
-    fn append_fetch(
-        &self,
-        program: &mut PreparedProgram,
-        end: BranchOffset,
-    ) -> Result<(usize, usize)> {
+    fn append_fetch(&self, program: &mut PreparedProgram, end: BranchOffset) -> (usize, usize) {
         let advance = programs::len(program);
         let fetch = advance + 2;
         let step = [
@@ -392,6 +371,6 @@ impl Sorter {
             default: None,
         });
         append(program, step.into_iter().chain(reads));
-        Ok((advance, fetch))
+        (advance, fetch)
     }
 }

@@ -11,7 +11,7 @@ use ferrolite_sql_syntax::parser::schema_text::Columns;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Column};
 use limbo_core::{LimboError, Value};
-use turso_parser::ast::{ColumnConstraint, ColumnDefinition, GeneratedColumnType};
+use turso_parser::ast::{ColumnConstraint, ColumnDefinition, Expr, GeneratedColumnType};
 
 use super::dependents::{self, DROP_COLUMN, Dependents};
 use super::editor::Editor;
@@ -34,19 +34,17 @@ pub(super) fn add(editor: &Editor<'_>, column: &ColumnDefinition, text: &str) ->
     if let Some(reason) = needs_empty_table(editor, column, added) {
         return refuse(reason);
     }
-    let is_ambiguous = column.constraints.iter().any(|own| {
-        matches!(&own.constraint, ColumnConstraint::Default(value) if constant_defaults::has_two_values(value))
-    });
-    if is_ambiguous && !added.affinity().is_numeric() {
+    let has_default = |test: fn(&Expr) -> bool| {
+        let mut all = column.constraints.iter();
+        all.any(|own| matches!(&own.constraint, ColumnConstraint::Default(value) if test(value)))
+    };
+    if has_default(constant_defaults::has_two_values) && !added.affinity().is_numeric() {
         return refuse(
             "a default that negates a string is not supported for existing rows; write it as a number",
         );
     }
     // Nodes of earlier releases would read a wrong value from a record that lacks the column.
-    let is_misread = column.constraints.iter().any(|own| {
-        matches!(&own.constraint, ColumnConstraint::Default(value) if !constant_defaults::is_plain(value))
-    });
-    match is_misread {
+    match has_default(|value| !constant_defaults::is_plain(value)) {
         true => table_rows::rewrite(editor, &text)?,
         false => editor.store_table(&text)?,
     }

@@ -90,7 +90,7 @@ fn all_errors(names: Names) -> Vec<String> {
 
 fn compile(editor: &Editor<'_>, view: &Row) -> Result {
     let query = format!("SELECT * FROM {}", quoted(view));
-    editor.prepare(&query).map(drop)
+    crate::ddl::prepare(editor.client, &query).map(drop)
 }
 
 /// Fails if stock SQLite could load the text of a row before the change, and cannot load the new one.

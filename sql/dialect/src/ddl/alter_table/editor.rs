@@ -72,7 +72,7 @@ impl<'a> Editor<'a> {
         let connection = &client.connection;
         // Reading the rows also brings the engine's schema up to date.
         let mut rows = all_rows(connection)?;
-        refresh_copy(&client.temporary, connection, &instead_of_ddl::nothing())?;
+        refresh_copy(client, &instead_of_ddl::nothing())?;
         let table = alteration.find_table(&Schemas::of(client)?.visible)?;
         let name = &alteration.table;
         let target = find_table(&rows, name.namespace.as_ref(), &name.name);
@@ -123,10 +123,7 @@ impl<'a> Editor<'a> {
                 && matches!(it.kind.as_str(), "table" | "view")
                 && it.name.eq_ignore_ascii_case(&row.table)
         });
-        match row.is_temporary && is_on_temporary {
-            true => "temp",
-            false => "main",
-        }
+        schema_rows::database(row.is_temporary && is_on_temporary)
     }
 
     /// Returns the text to store for a new definition of the table, and the table that it defines. Fails if CREATE TABLE
@@ -193,11 +190,10 @@ impl<'a> Editor<'a> {
         crate::reload_temporary(self.client, &changed.collect::<Vec<_>>())
     }
 
-    /// Compiles a statement as if the client had sent it.
-    pub(super) fn prepare(&self, sql: &str) -> Result<Statement> {
-        let prepare = || self.connection().prepare(sql);
-        let (statement, info) = crate::with_context(self.client, sql.as_ptr().addr(), prepare);
-        crate::finish(self.client, statement?, &info.unwrap_or_default())
+    /// Like [`run`](Self::run), for a statement that is compiled as if the client had sent it.
+    pub(super) fn execute(&self, sql: &str) -> Result<bool> {
+        let (statement, _) = crate::ddl::prepare(self.client, sql)?;
+        self.run(statement)
     }
 
     /// Runs a statement as part of the change, so that its errors do not end the transaction. Returns whether it has rows.

@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_schema::schema_rows::Row;
+use ferrolite_sql_schema::table_syntax;
+use ferrolite_sql_syntax::ast::patterns::is_boolean_word;
 use ferrolite_sql_syntax::ast::scope::{self, Reference, Relation, Scope, Source};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Visitor};
-use ferrolite_sql_syntax::ast::{properties, triggers};
+use ferrolite_sql_syntax::ast::{equivalence, properties, row_values, triggers, upserts};
 use ferrolite_sql_syntax::parser::definition;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{Schema, Table, is_system_table};
@@ -195,14 +197,7 @@ impl Resolver<'_> {
         is_owned: bool,
         is_in_database: bool,
     ) -> Result {
-        let CreateTableBody::ColumnsAndConstraints {
-            columns,
-            constraints,
-            ..
-        } = body
-        else {
-            return Ok(());
-        };
+        let (columns, constraints) = table_syntax::parts_mut(body);
         for column in columns {
             self.note(&column.col_name, is_owned, Role::Column);
             for own in &mut column.constraints {
@@ -241,7 +236,7 @@ impl Resolver<'_> {
     /// The columns of a key or an index. A string is the name of a column there.
     fn key(&mut self, terms: &mut [SortedColumn], scope: &Scope<'_>, is_owned: bool) -> Result {
         for term in terms {
-            match undecorated(&term.expr) {
+            match row_values::core(&term.expr) {
                 Expr::Literal(Literal::String(text)) => {
                     let name = Scanner::new(text).map(|token| token.value()).collect();
                     self.note(&Name::exact(name), is_owned, Role::Column);
@@ -279,7 +274,7 @@ impl Resolver<'_> {
                 let InsertBody::Select(_, first) = body else {
                     return;
                 };
-                for upsert in std::iter::successors(first.as_deref(), |it| it.next.as_deref()) {
+                for upsert in upserts::clauses(first.as_deref()) {
                     if let UpsertDo::Set { sets, .. } = &upsert.do_clause {
                         self.columns(assigned(sets).iter(), is_target);
                     }
@@ -324,9 +319,8 @@ impl Resolver<'_> {
     /// Resolves the tables of a FROM clause, and returns whether the altered table is among them under its own name.
     fn from(&mut self, from: &mut FromClause, scope: &Scope<'_>) -> bool {
         let mut has_target = false;
-        let joined = from.joins.iter_mut().map(|join| &mut join.table);
-        for table in std::iter::once(&mut from.select).chain(joined) {
-            match &mut **table {
+        for (table, _) in properties::tables(from) {
+            match table {
                 SelectTable::Table(name, alias, _) => {
                     let is_target = self.relation(name, scope);
                     has_target |= is_target && alias.is_none();
@@ -396,11 +390,7 @@ impl Resolver<'_> {
             let error = format!("ambiguous column name: {written}");
             self.names.unresolved.push(error);
         } else if !self.is_of_view(table, column) {
-            let is_constant = table.is_none()
-                && (name.quoted_with('"')
-                    || ["true", "false"]
-                        .iter()
-                        .any(|it| it.eq_ignore_ascii_case(column)));
+            let is_constant = table.is_none() && (name.quoted_with('"') || is_boolean_word(column));
             let errors = match is_constant {
                 true => &mut self.names.unresolved,
                 false => &mut self.names.missing_columns,
@@ -411,11 +401,7 @@ impl Resolver<'_> {
 
     /// Whether a name is a column of NEW or OLD in a trigger on a view.
     fn is_of_view(&mut self, table: Option<&str>, column: &str) -> bool {
-        let is_row = |table: &str| {
-            ["new", "old"]
-                .iter()
-                .any(|it| it.eq_ignore_ascii_case(table))
-        };
+        let is_row = |it: &str| it.eq_ignore_ascii_case("new") || it.eq_ignore_ascii_case("old");
         let Some(view) = self.view.as_ref().filter(|_| table.is_some_and(is_row)) else {
             return false;
         };
@@ -445,7 +431,7 @@ impl Resolver<'_> {
             let is_shown = found.is_some_and(|found| {
                 columns.iter().any(|column| match column {
                     ResultColumn::Expr(expr, _) => {
-                        scope.column(undecorated(expr)).is_some_and(|it| {
+                        scope.column(row_values::core(expr)).is_some_and(|it| {
                             std::ptr::eq(it.source, found.source) && it.column == found.column
                         })
                     }
@@ -464,7 +450,7 @@ impl Visitor for Resolver<'_> {
     const ALIASES_IN_ON: bool = true;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if let Some((qualifier, name)) = column_name(expr) {
+        if let Some((qualifier, name)) = equivalence::column(expr) {
             self.column(qualifier, name, scope);
         }
         match expr {
@@ -499,33 +485,11 @@ impl Visitor for Resolver<'_> {
         }
         self.has_derived_tables |= !select.body.compounds.is_empty() && !select.order_by.is_empty();
         for term in std::mem::take(&mut select.order_by) {
-            match column_name(undecorated(&term.expr)) {
+            match equivalence::column(row_values::core(&term.expr)) {
                 Some((qualifier, name)) => self.sorted_by(qualifier, name, select, &scope),
                 None => select.order_by.push(term),
             }
         }
         Ok(())
-    }
-}
-
-fn column_name(expr: &Expr) -> Option<(Option<&Name>, &Name)> {
-    match expr {
-        Expr::Id(name) | Expr::Name(name) => Some((None, name)),
-        Expr::Qualified(table, name) | Expr::DoublyQualified(_, table, name) => {
-            Some((Some(table), name))
-        }
-        _ => None,
-    }
-}
-
-/// Returns an expression without its COLLATE and its parentheses.
-fn undecorated(expr: &Expr) -> &Expr {
-    match expr {
-        Expr::Collate(inner, _) => undecorated(inner),
-        Expr::Parenthesized(list) => match list.as_slice() {
-            [inner] => undecorated(inner),
-            _ => expr,
-        },
-        _ => expr,
     }
 }

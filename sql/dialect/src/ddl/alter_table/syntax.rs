@@ -67,10 +67,10 @@ fn parse(sql: &str) -> Option<(usize, Change)> {
         let (column, action) = with_keyword.unwrap_or(rest).split_first()?;
         let column = identifier(column)?;
         if let Some(tail) = after(action, &["set", "not", "null"]) {
-            let text = from(action.get(1)?)?;
-            is_conflict_clause(tail).then_some(Change::SetNotNull { column, text })?
+            let text = Some(from(action.get(1)?)?);
+            is_conflict_clause(tail).then_some(Change::NotNull { column, text })?
         } else if let Some([]) = after(action, &["drop", "not", "null"]) {
-            Change::DropNotNull { column }
+            Change::NotNull { column, text: None }
         } else {
             let definition = with_keyword.and(after(action, &["to"]))?;
             let name = definition.first()?;

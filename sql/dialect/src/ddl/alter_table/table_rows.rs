@@ -58,18 +58,15 @@ impl Constraint {
                 column: name(),
                 declared: declared.name.to_ascii_uppercase(),
             }));
-            all.extend(
-                column
-                    .constraints
-                    .iter()
-                    .filter_map(|own| match &own.constraint {
-                        ColumnConstraint::NotNull {
-                            nullable: false, ..
-                        } => Some(Self::NotNull { column: name() }),
-                        ColumnConstraint::Check { expr, .. } => Some(check(expr)),
-                        _ => None,
-                    }),
-            );
+            for own in &column.constraints {
+                match &own.constraint {
+                    ColumnConstraint::NotNull { nullable, .. } if !nullable => {
+                        all.push(Self::NotNull { column: name() })
+                    }
+                    ColumnConstraint::Check { expr, .. } => all.push(check(expr)),
+                    _ => {}
+                }
+            }
         }
         all.extend(constraints.iter().filter_map(|own| match &own.constraint {
             TableConstraint::Check { expr, .. } => Some(check(expr)),
@@ -108,13 +105,13 @@ impl Constraint {
             true => format!("(SELECT * FROM {table} LIMIT 1)"),
             false => table,
         };
-        editor.run(editor.prepare(&format!("SELECT 1 FROM {rows} WHERE {violation} LIMIT 1"))?)
+        editor.execute(&format!("SELECT 1 FROM {rows} WHERE {violation} LIMIT 1"))
     }
 }
 
 pub(super) fn is_empty(editor: &Editor<'_>) -> Result<bool> {
     let query = format!("SELECT 1 FROM {} LIMIT 1", quoted(&editor.target));
-    Ok(!editor.run(editor.prepare(&query)?)?)
+    Ok(!editor.execute(&query)?)
 }
 
 /// Whether some record predates a column, and so takes its value from the column's default.
@@ -198,5 +195,5 @@ pub(super) fn remove_column(editor: &Editor<'_>, column: &str) -> Result {
 pub(super) fn reindex(editor: &Editor<'_>) -> Result {
     crate::after_change(editor.client)?;
     let reindex = format!("REINDEX {}", quoted(&editor.target));
-    editor.run(editor.prepare(&reindex)?).map(drop)
+    editor.execute(&reindex).map(drop)
 }
