@@ -163,6 +163,16 @@ impl Error {
         }
     }
 
+    /// Creates the error for a file of which nothing is usable.
+    pub(crate) fn damaged_file(file: String) -> Error {
+        Error::Damaged {
+            file,
+            offset: 0,
+            index: None,
+            term: None,
+        }
+    }
+
     pub(crate) fn malformed(what: &'static str, reason: &'static str) -> Error {
         Error::Malformed { what, reason }
     }
@@ -207,4 +217,24 @@ impl Error {
                 | Error::PastEnd { .. }
         )
     }
+}
+
+/// Fails with [`Error::TooLarge`] if `len` exceeds `max`.
+pub(crate) fn check_limit(what: &'static str, len: u64, max: u64) -> Result<(), Error> {
+    if len > max {
+        return Err(Error::TooLarge { what, len, max });
+    }
+    Ok(())
+}
+
+/// Fails with [`Error::NewerFormat`] if the version `found` in `file` is not supported.
+pub(crate) fn check_version(file: &str, found: u32, supported: u32) -> Result<(), Error> {
+    if found > supported {
+        return Err(Error::NewerFormat {
+            file: file.to_owned(),
+            found,
+            supported,
+        });
+    }
+    Ok(())
 }

@@ -192,29 +192,6 @@ impl Log {
         recovery::open(backend, options)
     }
 
-    /// Appends `records`, which must have consecutive indexes. They are readable on return and durable after the next
-    /// [`sync`](Log::sync).
-    ///
-    /// If the log already contains the first record's index, that entry and all later ones are superseded.
-    ///
-    /// # Errors
-    /// - [`Error::Full`] if the disk is full. Nothing is written.
-    /// - [`Error::OutOfOrder`] or [`Error::TooLarge`] if the records are invalid for this log. Nothing is written.
-    /// - [`Error::Io`] if a write fails. The log stops.
-    pub fn append(&self, records: &[Record]) -> Result<(), Error> {
-        self.check()?;
-        self.append_records(records)
-    }
-
-    /// Makes all entries appended before this call durable, and returns the last index at that time.
-    ///
-    /// # Errors
-    /// Returns [`Error::Io`] and stops the log if the sync fails. A failed `fdatasync` is never retried.
-    pub fn sync(&self) -> Result<u64, Error> {
-        self.check()?;
-        self.sync_appended()
-    }
-
     /// Returns whether it is time to [`prepare`](Log::prepare) the next segment: the active one is half full, and there is
     /// no spare file. Waits for an append that is in progress.
     #[must_use]
@@ -222,16 +199,6 @@ impl Log {
         let writer = self.writer.lock();
         let active = writer.active.as_ref();
         active.is_some_and(|active| active.end >= active.file_len / 2) && !self.has_spare()
-    }
-
-    /// Preallocates a spare file for the next segment unless one exists, as it does after a segment is dropped. Otherwise
-    /// the append that starts the segment has to do that. Other operations continue meanwhile.
-    ///
-    /// # Errors
-    /// Returns [`Error::Full`] if the disk is full. Any other error stops the log.
-    pub fn prepare(&self) -> Result<(), Error> {
-        self.check()?;
-        self.prepare_spare()
     }
 
     /// Reads the entry at `index` and verifies its checksums.
@@ -253,16 +220,6 @@ impl Log {
     pub fn read(&self, lo: u64, hi: u64, max_bytes: usize) -> Result<Vec<Record>, Error> {
         self.check()?;
         self.read_range(lo, hi, max_bytes)
-    }
-
-    /// Fills `buf` from `offset` within the payload of entry `index`, reading only those bytes. The record's checksum
-    /// is *not* verified.
-    ///
-    /// # Errors
-    /// Returns [`Error::TooLarge`] if the range extends past the payload. Otherwise the same as [`entry`](Log::entry).
-    pub fn read_payload_at(&self, index: u64, offset: u32, buf: &mut [u8]) -> Result<(), Error> {
-        self.check()?;
-        self.read_partial(index, offset, buf)
     }
 
     /// Returns the payload length of entry `index`, in bytes.
@@ -324,29 +281,6 @@ impl Log {
         self.map.read().bytes_from(index)
     }
 
-    /// Drops the segments that contain only entries before `first`, and returns the new first index. Their files are
-    /// recycled or removed.
-    ///
-    /// # Errors
-    /// Returns [`Error::Io`] and stops the log if a file operation fails.
-    pub fn drop_prefix(&self, first: u64) -> Result<u64, Error> {
-        self.check()?;
-        self.drop_segments_below(first)
-    }
-
-    /// Drops all entries before `first`, and removes every byte of them, and of previously dropped or superseded
-    /// entries, from all files. This copies the entries from `first` onwards. The change is atomic, and durable on
-    /// return.
-    ///
-    /// Returns `false` and changes nothing if an entry to be copied is corrupt, or if more than 64 MiB would be copied.
-    ///
-    /// # Errors
-    /// Returns [`Error::Full`] and changes nothing if there is no space for the copy. [`Error::Io`] stops the log.
-    pub fn erase_prefix(&self, first: u64) -> Result<bool, Error> {
-        self.check()?;
-        self.erase_front(first)
-    }
-
     /// Returns whether the files may still contain dropped entries. This is `false` if the oldest segment was created
     /// at the log's current [start](Log::first_index).
     #[must_use]
@@ -356,26 +290,6 @@ impl Log {
             .read()
             .oldest()
             .is_some_and(|oldest| oldest.header.start)
-    }
-
-    /// Frees disk space by removing all spare files but one, which lets the log start its next segment.
-    ///
-    /// # Errors
-    /// Returns [`Error::Io`] and stops the log if a removal fails.
-    pub fn drop_spares(&self) -> Result<(), Error> {
-        self.check()?;
-        self.remove_spares()
-    }
-
-    /// Drops all entries. The log continues after the snapshot position `index`, `term`. The change is atomic, and
-    /// durable on return.
-    ///
-    /// # Errors
-    /// Returns [`Error::Full`] if there is no space for a new segment, or [`Error::OutOfOrder`] if a number exceeds
-    /// 2⁶⁰; nothing changes in either case. [`Error::Io`] stops the log.
-    pub fn reset(&self, index: u64, term: u64) -> Result<(), Error> {
-        self.check()?;
-        self.restart(index, term)
     }
 
     fn check(&self) -> Result<(), Error> {

@@ -30,8 +30,9 @@ use std::sync::Arc;
 
 use crate::backend::{Backend, BackendFile};
 use crate::bytes_le::{get_u32, get_u64, slice};
-use crate::error::Error;
+use crate::error::{Error, check_version};
 use crate::format::{MAX_NUMBER, check_prefix, is_disk_full, prefix};
+use crate::record::RecordAddress;
 
 /// The newest version of the segment format that this program reads and writes.
 pub const FORMAT_VERSION: u32 = 2;
@@ -69,6 +70,15 @@ pub(crate) struct SegmentHeader {
 }
 
 impl SegmentHeader {
+    /// Returns the address of the record at `offset` in this segment.
+    pub fn address(&self, offset: u32) -> RecordAddress {
+        RecordAddress {
+            salt: self.salt,
+            segment: self.number,
+            offset,
+        }
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         let mut header = prefix(MAGIC, if self.has_gaps { FORMAT_VERSION } else { 1 });
         for field in [
@@ -104,13 +114,7 @@ impl SegmentHeader {
             let Some(version) = check_prefix(MAGIC, copy) else {
                 continue;
             };
-            if version > FORMAT_VERSION {
-                return Err(Error::NewerFormat {
-                    file: name.to_owned(),
-                    found: version,
-                    supported: FORMAT_VERSION,
-                });
-            }
+            check_version(name, version, FORMAT_VERSION)?;
             if let Some(header) = decode_copy(copy) {
                 let flags = get_u32(copy, 84).unwrap_or(0);
                 if flags & !FLAG_START != 0 {

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 
 use crate::backend::{Backend, BackendFile};
 use crate::bytes_le::{get_u32, get_u64, slice};
-use crate::error::Error;
+use crate::error::{Error, check_limit, check_version};
 use crate::format::{MAX_NUMBER, check_prefix, is_disk_full, prefix};
 use crate::report::{CopyReport, CopyState, SlotReport};
 
@@ -67,6 +67,14 @@ struct State {
 }
 
 impl SlotFile {
+    fn new(kind: SlotKind, file: Arc<dyn BackendFile>, generation: u64) -> SlotFile {
+        let state = Mutex::new(State {
+            generation,
+            failed: None,
+        });
+        SlotFile { kind, file, state }
+    }
+
     /// Creates the file with `payload` as its value, replacing any existing file. Durable on return.
     ///
     /// # Errors
@@ -105,14 +113,7 @@ impl SlotFile {
         {
             file.write_at(offset, &[0; COPY_BYTES]).map_err(failed)?;
         }
-        let slots = SlotFile {
-            kind,
-            file,
-            state: Mutex::new(State {
-                generation: 0,
-                failed: None,
-            }),
-        };
+        let slots = SlotFile::new(kind, file, 0);
         slots.save(payload)?;
         backend.rename(&temporary, name).map_err(failed)?;
         backend.sync().map_err(failed)?;
@@ -150,19 +151,9 @@ impl SlotFile {
                 newest = Some((generation, payload));
             }
         }
-        let Some((generation, payload)) = newest else {
-            return Err(Error::Damaged {
-                file: kind.name.to_owned(),
-                offset: 0,
-                index: None,
-                term: None,
-            });
-        };
-        let state = Mutex::new(State {
-            generation,
-            failed: None,
-        });
-        Ok(Some((SlotFile { kind, file, state }, payload)))
+        let (generation, payload) =
+            newest.ok_or_else(|| Error::damaged_file(kind.name.to_owned()))?;
+        Ok(Some((SlotFile::new(kind, file, generation), payload)))
     }
 
     /// Replaces the value. Durable on return.
@@ -254,13 +245,7 @@ pub(crate) fn inspect(backend: &dyn Backend, kind: SlotKind) -> Result<Option<Sl
 /// Encodes one copy, including its checksum but without padding.
 fn encode(kind: SlotKind, generation: u64, payload: &[u8]) -> Result<Vec<u8>, Error> {
     let len = u32::try_from(payload.len()).unwrap_or(u32::MAX);
-    if payload.len() > MAX_PAYLOAD_BYTES {
-        return Err(Error::TooLarge {
-            what: "slot",
-            len: u64::from(len),
-            max: MAX_PAYLOAD_BYTES as u64,
-        });
-    }
+    check_limit("slot", len.into(), MAX_PAYLOAD_BYTES as u64)?;
     let mut copy = prefix(kind.magic, kind.version);
     copy.extend_from_slice(&generation.to_le_bytes());
     copy.extend_from_slice(&len.to_le_bytes());
@@ -275,13 +260,7 @@ fn decode(kind: SlotKind, copy: &[u8]) -> Result<Option<(u64, Vec<u8>)>, Error> 
     let Some(version) = check_prefix(kind.magic, copy) else {
         return Ok(None);
     };
-    if version > kind.version {
-        return Err(Error::NewerFormat {
-            file: kind.name.to_owned(),
-            found: version,
-            supported: kind.version,
-        });
-    }
+    check_version(kind.name, version, kind.version)?;
     let parse = || {
         let generation = get_u64(copy, PREFIX_BYTES).filter(|number| *number <= MAX_NUMBER)?;
         let len = usize::try_from(get_u32(copy, PREFIX_BYTES + 8)?).ok()?;

@@ -54,6 +54,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock};
 
 use crate::backend::{BackendFile, read_exact_at};
+use crate::bytes_le::copy_prefix;
 
 mod frames;
 mod origins;
@@ -326,10 +327,7 @@ impl WalView {
 
     fn read_open(&self, mut pos: u64, buf: &mut [u8]) -> Result<usize, ViewError> {
         let mut done = 0;
-        while done < buf.len() {
-            let Some(rest) = buf.get_mut(done..) else {
-                break;
-            };
+        while let Some(rest @ [_, ..]) = buf.get_mut(done..) {
             let n = self.read_partial(pos, rest)?;
             if n == 0 {
                 break;
@@ -479,12 +477,4 @@ impl WalView {
         frames.clear();
         frames.header = None;
     }
-}
-
-fn copy_prefix(from: &[u8], to: &mut [u8]) -> usize {
-    let n = from.len().min(to.len());
-    if let (Some(from), Some(to)) = (from.get(..n), to.get_mut(..n)) {
-        to.copy_from_slice(from);
-    }
-    n
 }

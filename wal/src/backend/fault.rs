@@ -19,7 +19,7 @@ use std::sync::Arc;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use self::file::FaultFile;
-use super::mem::write_into;
+use super::mem::{not_found, write_into};
 use super::{Backend, BackendFile, Space};
 
 /// The unit of atomic writes, in bytes, except in [`FaultBackend::crash_tearing`].
@@ -162,33 +162,24 @@ struct Shared {
 /// # Ok(())
 /// # }
 /// ```
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct FaultBackend {
-    disk: Arc<Shared>,
+    shared: Arc<Shared>,
     directory: String,
-}
-
-impl Default for FaultBackend {
-    fn default() -> FaultBackend {
-        FaultBackend::new()
-    }
 }
 
 impl FaultBackend {
     /// Creates an empty disk without faults.
     #[must_use]
     pub fn new() -> FaultBackend {
-        FaultBackend {
-            disk: Arc::default(),
-            directory: String::new(),
-        }
+        FaultBackend::default()
     }
 
     /// Returns another directory on the same disk. It shares operation counts, crashes and capacity with this one.
     #[must_use]
     pub fn directory(&self, name: &str) -> FaultBackend {
         FaultBackend {
-            disk: Arc::clone(&self.disk),
+            shared: Arc::clone(&self.shared),
             directory: name.to_owned(),
         }
     }
@@ -203,7 +194,7 @@ impl FaultBackend {
             ..self.disk().clone()
         };
         FaultBackend {
-            disk: Arc::new(Shared {
+            shared: Arc::new(Shared {
                 disk: Mutex::new(disk),
                 wakeup: Condvar::new(),
             }),
@@ -245,9 +236,7 @@ impl FaultBackend {
 
     /// Makes reads of these bytes of a file fail, like bad sectors, until one write covers them all or they are set to `None`.
     pub fn set_unreadable(&self, name: &str, bytes: Option<Range<u64>>) {
-        let mut disk = self.disk();
-        let file = disk.names(&self.directory).visible.get(name).copied();
-        if let Some(file) = file.and_then(|file| disk.files.get_mut(file)) {
+        if let Some(file) = self.disk().file(&self.directory, name) {
             file.unreadable = bytes;
         }
     }
@@ -260,8 +249,7 @@ impl FaultBackend {
     /// Returns whether the machine has stopped because of [`stop_after`](FaultBackend::stop_after).
     #[must_use]
     pub fn has_stopped(&self) -> bool {
-        let disk = self.disk();
-        disk.stop_after.is_some_and(|limit| disk.changes > limit)
+        self.disk().has_stopped()
     }
 
     /// Returns the total size of all files that have a name, in bytes.
@@ -350,33 +338,27 @@ impl FaultBackend {
         disk.stop_after = None;
         // Wake blocked operations, which then fail.
         disk.releases += 1;
-        self.disk.wakeup.notify_all();
+        self.shared.wakeup.notify_all();
     }
 
     /// Blocks until this many operations are [delayed](FaultKind::Late) at the same time.
     pub fn wait_until_late(&self, operations: usize) {
         let mut disk = self.disk();
         while disk.late < operations {
-            self.disk.wakeup.wait(&mut disk);
+            self.shared.wakeup.wait(&mut disk);
         }
     }
 
     /// Lets all delayed operations complete.
     pub fn release(&self) {
         self.disk().releases += 1;
-        self.disk.wakeup.notify_all();
+        self.shared.wakeup.notify_all();
     }
 
     /// Flips one bit of a file, in both the visible and the durable state. Does nothing if the bit is outside the file.
     pub fn flip_bit(&self, name: &str, bit: u64) {
-        let mut disk = self.disk();
-        let file = disk
-            .directories
-            .get(&self.directory)
-            .and_then(|names| names.visible.get(name))
-            .copied();
         let at = usize::try_from(bit / 8).unwrap_or(usize::MAX);
-        if let Some(file) = file.and_then(|file| disk.files.get_mut(file)) {
+        if let Some(file) = self.disk().file(&self.directory, name) {
             for bytes in [&mut file.visible, &mut file.durable] {
                 if let Some(byte) = Arc::make_mut(bytes).get_mut(at) {
                     *byte ^= 1 << (bit % 8);
@@ -386,22 +368,18 @@ impl FaultBackend {
     }
 
     fn disk(&self) -> MutexGuard<'_, Disk> {
-        self.disk.lock()
+        self.shared.disk.lock()
     }
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Disk> {
-        self.disk.lock()
-    }
-
     /// Starts an operation and returns its fault, if any. Blocks if the operation is to be delayed.
     fn begin(
         &self,
         operation: Operation,
         epoch: Option<u64>,
     ) -> io::Result<(MutexGuard<'_, Disk>, Option<FaultKind>)> {
-        let mut disk = self.lock();
+        let mut disk = self.disk.lock();
         let epoch = epoch.unwrap_or(disk.epoch);
         let fault = disk.begin(operation, epoch)?;
         if fault != Some(FaultKind::Late) {
@@ -453,6 +431,15 @@ fn stopped() -> io::Error {
 }
 
 impl Disk {
+    fn has_stopped(&self) -> bool {
+        self.stop_after.is_some_and(|limit| self.changes > limit)
+    }
+
+    fn file(&mut self, directory: &str, name: &str) -> Option<&mut Inode> {
+        let file = *self.directories.get(directory)?.visible.get(name)?;
+        self.files.get_mut(file)
+    }
+
     fn used(&self) -> u64 {
         let named = self
             .directories
@@ -474,7 +461,7 @@ impl Disk {
             Operation::List | Operation::Open | Operation::Read
         ) {
             self.count(operation == Operation::Write)?;
-        } else if self.stop_after.is_some_and(|limit| self.changes > limit) {
+        } else if self.has_stopped() {
             return Err(stopped());
         }
         if self.fails_reads && operation == Operation::Read {
@@ -486,12 +473,9 @@ impl Disk {
             .iter()
             .position(|fault| matching(fault) && fault.after == 0);
         let kind = due.map(|at| self.faults.swap_remove(at).kind);
-        self.faults
-            .iter_mut()
-            .filter(|fault| matching(fault))
-            .for_each(|fault| {
-                fault.after = fault.after.saturating_sub(1);
-            });
+        for fault in self.faults.iter_mut().filter(|fault| matching(fault)) {
+            fault.after = fault.after.saturating_sub(1);
+        }
         match kind {
             Some(FaultKind::Fails(error)) if operation != Operation::Sync => Err(error.into()),
             Some(FaultKind::NoDescriptor) => Err(io::Error::from_raw_os_error(crate::sys::EMFILE)),
@@ -518,10 +502,6 @@ impl Disk {
     }
 }
 
-fn not_found(name: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::NotFound, format!("no file {name:?}"))
-}
-
 impl Backend for FaultBackend {
     fn space(&self) -> Option<Space> {
         let disk = self.disk();
@@ -534,7 +514,7 @@ impl Backend for FaultBackend {
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
-        let (mut disk, _) = self.disk.begin(Operation::List, None)?;
+        let (mut disk, _) = self.shared.begin(Operation::List, None)?;
         Ok(disk
             .names(&self.directory)
             .visible
@@ -544,7 +524,7 @@ impl Backend for FaultBackend {
     }
 
     fn open(&self, name: &str, create: bool) -> io::Result<Arc<dyn BackendFile>> {
-        let (mut disk, _) = self.disk.begin(Operation::Open, None)?;
+        let (mut disk, _) = self.shared.begin(Operation::Open, None)?;
         let epoch = disk.epoch;
         let file = match disk.names(&self.directory).visible.get(name) {
             Some(file) => *file,
@@ -563,14 +543,14 @@ impl Backend for FaultBackend {
             }
         };
         Ok(Arc::new(FaultFile {
-            disk: Arc::clone(&self.disk),
+            disk: Arc::clone(&self.shared),
             file,
             epoch,
         }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let (mut disk, _) = self.disk.begin(Operation::Rename, None)?;
+        let (mut disk, _) = self.shared.begin(Operation::Rename, None)?;
         let names = disk.names(&self.directory);
         let file = names.visible.remove(from).ok_or_else(|| not_found(from))?;
         names.visible.insert(to.to_owned(), file);
@@ -583,7 +563,7 @@ impl Backend for FaultBackend {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        let (mut disk, _) = self.disk.begin(Operation::Remove, None)?;
+        let (mut disk, _) = self.shared.begin(Operation::Remove, None)?;
         let names = disk.names(&self.directory);
         let file = names.visible.remove(name).ok_or_else(|| not_found(name))?;
         names.unsynced.push(NameChange::Remove {
@@ -594,7 +574,7 @@ impl Backend for FaultBackend {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let (mut disk, fault) = self.disk.begin(Operation::SyncNames, None)?;
+        let (mut disk, fault) = self.shared.begin(Operation::SyncNames, None)?;
         let names = disk.names(&self.directory);
         if fault != Some(FaultKind::Lost) {
             names.unsynced.clear();

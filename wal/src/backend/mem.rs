@@ -7,6 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::{Backend, BackendFile};
+use crate::bytes_le::copy_prefix;
 
 /// An in-memory directory. Clones share the files, so a test can close and reopen a log.
 #[derive(Debug, Clone, Default)]
@@ -22,7 +23,7 @@ impl MemBackend {
     }
 }
 
-fn not_found(name: &str) -> io::Error {
+pub(super) fn not_found(name: &str) -> io::Error {
     io::Error::new(io::ErrorKind::NotFound, format!("no file {name:?}"))
 }
 
@@ -69,8 +70,6 @@ struct MemFile {
     bytes: Mutex<Vec<u8>>,
 }
 
-impl MemFile {}
-
 impl BackendFile for MemFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.bytes.lock().len() as u64)
@@ -109,12 +108,7 @@ pub(super) fn resize(bytes: &mut Vec<u8>, len: usize) {
 /// Copies as much of `bytes` from `offset` as fits into `buf`. Returns the number of bytes copied.
 pub(super) fn read_from(bytes: &[u8], offset: u64, buf: &mut [u8]) -> usize {
     let start = usize::try_from(offset).unwrap_or(usize::MAX);
-    let available = bytes.get(start..).unwrap_or_default();
-    let len = available.len().min(buf.len());
-    if let (Some(to), Some(from)) = (buf.get_mut(..len), available.get(..len)) {
-        to.copy_from_slice(from);
-    }
-    len
+    copy_prefix(bytes.get(start..).unwrap_or_default(), buf)
 }
 
 /// Writes `buf` into `bytes` at `offset`, extending it with zeros if necessary.

@@ -55,11 +55,7 @@ impl<'a> Delta<'a> {
         if !is_chain || base == 0 {
             return Err(wrong("its base is invalid"));
         }
-        let runs = Runs {
-            rest: delta.runs,
-            end: 0,
-        };
-        for run in runs {
+        for run in runs(delta.runs) {
             let (at, new) = run.ok_or_else(|| wrong("a run is empty or truncated"))?;
             if at.checked_add(new.len()).is_none_or(|end| end > page_size) {
                 return Err(wrong("a run is outside of the page"));
@@ -94,12 +90,8 @@ impl<'a> Delta<'a> {
 
     /// Applies the delta to the base image in `page`. The caller must verify the result's checksum.
     pub fn apply(&self, page: &mut [u8]) {
-        let runs = Runs {
-            rest: self.runs,
-            end: 0,
-        };
         // `decode` has checked that all runs are complete and within the page.
-        for (at, new) in runs.flatten() {
+        for (at, new) in runs(self.runs).flatten() {
             if let Some(target) = page.get_mut(at..at.saturating_add(new.len())) {
                 target.copy_from_slice(new);
             }
@@ -111,39 +103,23 @@ fn before(index: u64, back: u64) -> Option<u64> {
     index.checked_sub(back).filter(|index| *index > 0)
 }
 
-/// An iterator over the runs of a delta, each with its page offset and new bytes. A malformed run yields `None` as the
+/// Iterates over the runs of a delta, each with its page offset and new bytes. A malformed run yields `None` as the
 /// last item.
-struct Runs<'a> {
-    rest: &'a [u8],
-    /// End offset of the previous run.
-    end: usize,
-}
-
-impl<'a> Iterator for Runs<'a> {
-    type Item = Option<(usize, &'a [u8])>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let run = self.read();
-        if run.is_none() {
-            self.rest = &[];
-        }
-        Some(run)
-    }
-}
-
-impl<'a> Runs<'a> {
-    fn read(&mut self) -> Option<(usize, &'a [u8])> {
-        let skipped = usize::try_from(get_varint(&mut self.rest)?).ok()?;
-        let len = usize::try_from(get_varint(&mut self.rest)?).ok()?;
-        let (new, rest) = self.rest.split_at_checked(len).filter(|_| len > 0)?;
-        let at = self.end.checked_add(skipped)?;
-        self.rest = rest;
-        self.end = at.checked_add(len)?;
-        Some((at, new))
-    }
+fn runs(mut rest: &[u8]) -> impl Iterator<Item = Option<(usize, &[u8])>> {
+    // The end offset of the previous run.
+    let mut end = 0_usize;
+    std::iter::from_fn(move || {
+        let mut bytes = Some(std::mem::take(&mut rest)).filter(|it| !it.is_empty())?;
+        let mut read = || {
+            let skipped = usize::try_from(get_varint(&mut bytes)?).ok()?;
+            let len = usize::try_from(get_varint(&mut bytes)?).ok()?;
+            let (new, after) = bytes.split_at_checked(len).filter(|_| len > 0)?;
+            let at = end.checked_add(skipped)?;
+            (rest, end) = (after, at.checked_add(len)?);
+            Some((at, new))
+        };
+        Some(read())
+    })
 }
 
 /// Encodes `image` as a delta against `base` into `out`, for entry `index`. Returns whether the delta is smaller than

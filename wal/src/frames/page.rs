@@ -33,7 +33,15 @@ pub(super) fn split(bytes: &[u8]) -> Result<(Prefix, &[u8]), Error> {
     Ok((prefix, bytes))
 }
 
-/// Decodes a full image into `page`. The caller must verify the checksum.
+/// Checks a decoded page against the checksum of its frame.
+pub(super) fn verify(crc: u32, page: &[u8]) -> Result<(), Error> {
+    if crc32fast::hash(page) != crc {
+        return Err(Error::malformed("page in the log", "its checksum is wrong"));
+    }
+    Ok(())
+}
+
+/// Decodes a full image into `page`. The caller must [`verify`] it.
 ///
 /// # Errors
 /// Returns [`Error::Malformed`] if the data does not decode to a page of that size.

@@ -3,6 +3,7 @@
 use bytes::{Buf, Bytes};
 
 use super::delta::Delta;
+use super::page::verify;
 use super::transition::{TRANSITION_PAGE, Transition};
 use super::{
     ENCODING_DELTA, ENCODING_LZ4, ENCODING_WHOLE, FLAG_ABANDONED, FLAG_DELTAS, FLAG_LAST,
@@ -174,17 +175,13 @@ impl Part {
             .last()
             .filter(is_transition)
             .and_then(|it| Transition::decode(&it.bytes));
-        if pages
-            .pop_if(|_| transition.is_some())
-            .is_some_and(|it| crc32fast::hash(&it.bytes) != it.crc)
-        {
+        let is_corrupt = |it: &Frame| crc32fast::hash(&it.bytes) != it.crc;
+        let states = pages.pop_if(|_| transition.is_some());
+        if states.as_ref().is_some_and(is_corrupt) {
             return Err(wrong("the checksum of its states is wrong"));
         }
         let receipts = pages.pop_if(|it| transition.is_some() && it.page_no == RECEIPTS_PAGE);
-        if receipts
-            .as_ref()
-            .is_some_and(|it| crc32fast::hash(&it.bytes) != it.crc)
-        {
+        if receipts.as_ref().is_some_and(is_corrupt) {
             return Err(wrong("the checksum of its receipts is wrong"));
         }
         Ok(Self {
@@ -333,11 +330,7 @@ impl Frame {
             return Err(Error::malformed("page in the log", "it is not a delta"));
         }
         Delta::decode(&self.bytes, page.len())?.apply(page);
-        if crc32fast::hash(page) == self.crc {
-            Ok(())
-        } else {
-            Err(Error::malformed("page in the log", "its checksum is wrong"))
-        }
+        verify(self.crc, page)
     }
 
     /// Decodes the frame's full image and verifies its checksum.
@@ -348,9 +341,7 @@ impl Frame {
     pub fn page(&self, page_size: u32) -> Result<Vec<u8>, Error> {
         let mut page = vec![0; usize::try_from(page_size).unwrap_or(0)];
         decode_page(self.encoding, &self.bytes, &mut page)?;
-        if crc32fast::hash(&page) != self.crc {
-            return Err(Error::malformed("page in the log", "its checksum is wrong"));
-        }
+        verify(self.crc, &page)?;
         Ok(page)
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::delta::Delta;
-use super::page::{Prefix, split};
+use super::page::{Prefix, split, verify};
 use super::{ENCODING_DELTA, FRAME_PREFIX_BYTES, Frame, decode_page};
 use crate::error::Error;
 use crate::log::Log;
@@ -33,7 +33,7 @@ pub fn page_at(
     let delta = Delta::decode(bytes, page.len())?;
     base_of(log, location.index, page_no, &delta, page)?;
     delta.apply(page);
-    checked(prefix, page)
+    verify(prefix.crc, page)
 }
 
 /// Returns the page image of an already decoded frame of entry `index`, whatever its encoding.
@@ -85,7 +85,7 @@ fn base_of(
     for frame in frames.iter().rev() {
         let (prefix, bytes) = split(frame)?;
         Delta::decode(bytes, page.len())?.apply(page);
-        checked(prefix, page)?;
+        verify(prefix.crc, page)?;
     }
     Ok(())
 }
@@ -108,13 +108,5 @@ fn read_frame(log: &Log, location: FrameLocation, page_size: usize) -> Result<By
 
 fn image(prefix: Prefix, bytes: &[u8], page: &mut [u8]) -> Result<(), Error> {
     decode_page(prefix.encoding, bytes, page)?;
-    checked(prefix, page)
-}
-
-fn checked(prefix: Prefix, page: &[u8]) -> Result<(), Error> {
-    if crc32fast::hash(page) == prefix.crc {
-        Ok(())
-    } else {
-        Err(Error::malformed("page in the log", "its checksum is wrong"))
-    }
+    verify(prefix.crc, page)
 }

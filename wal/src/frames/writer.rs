@@ -9,7 +9,7 @@ use super::{
     FLAG_USER, KIND_TRANSACTION, MAX_NAME_BYTES, PART_BYTES, PART_HEADER_BYTES, RECEIPTS_PAGE,
     TransactionId, VERSION,
 };
-use crate::error::Error;
+use crate::error::{Error, check_limit};
 use crate::view::FrameLocation;
 
 /// Initial buffer size. Enough for the common case of one or two small deltas.
@@ -108,13 +108,8 @@ impl PartWriter {
     /// # Errors
     /// Returns [`Error::TooLarge`] if the name is longer than [`MAX_NAME_BYTES`].
     pub fn new(name: &str, page_size: u32, id: TransactionId) -> Result<Self, Error> {
-        if name.len() > MAX_NAME_BYTES {
-            return Err(Error::TooLarge {
-                what: "name of a database",
-                len: name.len() as u64,
-                max: MAX_NAME_BYTES as u64,
-            });
-        }
+        let len = name.len() as u64;
+        check_limit("name of a database", len, MAX_NAME_BYTES as u64)?;
         let mut writer = Self {
             name: name.to_owned(),
             page_size,

@@ -13,7 +13,7 @@ use super::rotate::{Purpose, single_batch};
 use super::{Log, Record};
 use crate::backend::{BackendFile, read_exact_at};
 use crate::bytes_le::slice;
-use crate::error::Error;
+use crate::error::{Error, check_limit};
 use crate::format::{MAX_NUMBER, NUMBER_TOO_HIGH, is_disk_full};
 use crate::record::{HEADER_BYTES, stored_bytes};
 use crate::segment::{RECORDS_AT, Spare};
@@ -63,7 +63,17 @@ struct Run<'a> {
 }
 
 impl Log {
-    pub(super) fn append_records(&self, records: &[Record]) -> Result<(), Error> {
+    /// Appends `records`, which must have consecutive indexes. They are readable on return and durable after the next
+    /// [`sync`](Log::sync).
+    ///
+    /// If the log already contains the first record's index, that entry and all later ones are superseded.
+    ///
+    /// # Errors
+    /// - [`Error::Full`] if the disk is full. Nothing is written.
+    /// - [`Error::OutOfOrder`] or [`Error::TooLarge`] if the records are invalid for this log. Nothing is written.
+    /// - [`Error::Io`] if a write fails. The log stops.
+    pub fn append(&self, records: &[Record]) -> Result<(), Error> {
+        self.check()?;
         let Some(first) = records.first() else {
             return Ok(());
         };
@@ -163,15 +173,8 @@ impl Log {
             if record.index > MAX_NUMBER || record.term > MAX_NUMBER {
                 return out_of_order(record, NUMBER_TOO_HIGH);
             }
-            let len = record.payload.len() as u64;
-            let max = u64::from(self.options.max_payload_bytes);
-            if len > max {
-                return Err(Error::TooLarge {
-                    what: "entry",
-                    len,
-                    max,
-                });
-            }
+            let max = self.options.max_payload_bytes;
+            check_limit("entry", record.payload.len() as u64, max.into())?;
             term = record.term;
         }
         Ok((before, prev_term))
@@ -323,7 +326,12 @@ impl Log {
         Ok(())
     }
 
-    pub(super) fn sync_appended(&self) -> Result<u64, Error> {
+    /// Makes all entries appended before this call durable, and returns the last index at that time.
+    ///
+    /// # Errors
+    /// Returns [`Error::Io`] and stops the log if the sync fails. A failed `fdatasync` is never retried.
+    pub fn sync(&self) -> Result<u64, Error> {
+        self.check()?;
         // Capture the target position before waiting, so that one sync can serve all waiting callers.
         let (wanted, last) = {
             let writer = self.writer.lock();

@@ -13,7 +13,7 @@ use super::recovery::{Directory, SegmentFile, known_durable};
 use super::{DamagedRange, TermRun};
 use crate::backend::Backend;
 use crate::error::Error;
-use crate::record::{HEADER_BYTES, Record, RecordAddress, RecordHeader};
+use crate::record::{HEADER_BYTES, Record, RecordHeader};
 use crate::report::{Damage, LogReport, SegmentReport, SegmentState};
 use crate::segment::{HEADER_COPIES_AT, RECORDS_AT, SegmentHeader, segment_name};
 
@@ -189,12 +189,8 @@ impl Walk {
                     last_index: Some(found.header.index - 1),
                     term: Some(found.header.prev_term),
                 };
-                self.note(
-                    recovered.name,
-                    offset,
-                    describe_damage(recovered, offset),
-                    lost,
-                );
+                let reason = describe_damage(recovered, offset);
+                self.note(recovered.name, offset, reason, lost);
             }
             (offset, index) = (found.end, found.header.index + 1);
             if !found.payload_ok {
@@ -222,12 +218,8 @@ impl Walk {
                 index: Some(index),
                 ..Lost::default()
             };
-            self.note(
-                recovered.name,
-                offset,
-                describe_damage(recovered, offset),
-                lost,
-            );
+            let reason = describe_damage(recovered, offset);
+            self.note(recovered.name, offset, reason, lost);
         }
         let report = self.segments.iter_mut().find(|s| s.number == header.number);
         if let Some(report) = report {
@@ -286,12 +278,7 @@ fn describe_damage(recovered: &RecoveredSegment<'_>, offset: u32) -> &'static st
     if recovered.unreadable.iter().any(|range| range.contains(&at)) {
         return "the system cannot read the record";
     }
-    let address = RecordAddress {
-        salt: recovered.header.salt,
-        segment: recovered.header.number,
-        offset,
-    };
-    match RecordHeader::decode(address, bytes) {
+    match RecordHeader::decode(recovered.header.address(offset), bytes) {
         Some(_) => "the record there does not follow the one before it",
         None if bytes.iter().all(|byte| *byte == 0) => "the record was overwritten with zeros",
         None => "the record's header is corrupt",

@@ -80,11 +80,7 @@ impl Segment {
         Location {
             file: Arc::clone(&self.file),
             name: self.name.clone(),
-            address: RecordAddress {
-                salt: self.header.salt,
-                segment: self.header.number,
-                offset,
-            },
+            address: self.header.address(offset),
             len,
         }
     }
@@ -101,12 +97,12 @@ pub(super) struct Location {
 }
 
 impl Location {
-    pub fn damaged(&self, index: u64, term: Option<u64>) -> Error {
+    pub fn damaged(&self, index: u64) -> Error {
         Error::Damaged {
             file: self.name.clone(),
             offset: u64::from(self.address.offset),
             index: Some(index),
-            term,
+            term: None,
         }
     }
 }
@@ -401,13 +397,8 @@ impl Map {
                 .first()
                 .map_or(self.last, |run| run.first_index - 1);
             if rest > index {
-                self.runs.insert(
-                    0,
-                    TermRun {
-                        first_index: index + 1,
-                        term: self.base.1,
-                    },
-                );
+                let (first_index, term) = (index + 1, self.base.1);
+                self.runs.insert(0, TermRun { first_index, term });
             }
             self.damaged
                 .retain(|d| d.last.is_none_or(|last| last > index));

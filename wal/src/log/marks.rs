@@ -33,10 +33,8 @@ pub(super) struct Mark {
 
 impl Mark {
     pub fn encode(self) -> Vec<u8> {
-        [self.salt, self.first_segment, self.durable]
-            .iter()
-            .flat_map(|n| n.to_le_bytes())
-            .collect()
+        let fields = [self.salt, self.first_segment, self.durable];
+        fields.map(u64::to_le_bytes).concat()
     }
 
     fn decode(payload: &[u8]) -> Option<Mark> {
@@ -87,10 +85,7 @@ pub(super) fn create_hint(
 }
 
 fn encode_hint(salt: u64, position: u64) -> Vec<u8> {
-    [salt, position]
-        .iter()
-        .flat_map(|n| n.to_le_bytes())
-        .collect()
+    [salt, position].map(u64::to_le_bytes).concat()
 }
 
 impl Log {

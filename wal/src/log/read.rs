@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::Log;
 use super::map::Location;
 use crate::backend::read_exact_at;
-use crate::error::Error;
+use crate::error::{Error, check_limit};
 use crate::record::{HEADER_BYTES, Record, RecordAddress, RecordHeader};
 
 impl Log {
@@ -21,7 +21,7 @@ impl Log {
                 .read_bytes(&location, len)
                 .and_then(|bytes| check(index, &location, &bytes));
             if self.map.read().still_at(index, &location) {
-                return read.map_err(|e| self.with_term(e));
+                return read.map_err(|e| self.with_term(e, index));
             }
         }
     }
@@ -113,22 +113,17 @@ impl Log {
         Ok(records)
     }
 
-    pub(super) fn read_partial(
-        &self,
-        index: u64,
-        offset: u32,
-        buf: &mut [u8],
-    ) -> Result<(), Error> {
+    /// Fills `buf` from `offset` within the payload of entry `index`, reading only those bytes. The record's checksum
+    /// is *not* verified.
+    ///
+    /// # Errors
+    /// Returns [`Error::TooLarge`] if the range extends past the payload. Otherwise the same as [`entry`](Log::entry).
+    pub fn read_payload_at(&self, index: u64, offset: u32, buf: &mut [u8]) -> Result<(), Error> {
+        self.check()?;
         loop {
             let location = self.map.read().locate(index)?;
             let end = u64::from(offset) + buf.len() as u64;
-            if end > u64::from(location.len) {
-                return Err(Error::TooLarge {
-                    what: "piece of an entry",
-                    len: end,
-                    max: u64::from(location.len),
-                });
-            }
+            check_limit("piece of an entry", end, location.len.into())?;
             let at =
                 u64::from(location.address.offset) + u64::from(HEADER_BYTES) + u64::from(offset);
             let read = read_exact_at(&*location.file, at, buf)
@@ -151,43 +146,25 @@ impl Log {
     }
 
     /// Adds the entry's term to a corruption error. The map has it even if the record is unreadable.
-    fn with_term(&self, error: Error) -> Error {
-        match error {
-            Error::Damaged {
-                file,
-                offset,
-                index: Some(index),
-                term: None,
-            } => Error::Damaged {
-                file,
-                offset,
-                index: Some(index),
-                term: self.map.read().term(index).ok(),
-            },
-            other => other,
+    fn with_term(&self, mut error: Error, index: u64) -> Error {
+        if let Error::Damaged { term, .. } = &mut error {
+            *term = self.map.read().term(index).ok();
         }
+        error
     }
 }
 
 /// Decodes a record, and verifies its checksums and that it is entry `index`.
 fn check(index: u64, location: &Location, bytes: &Bytes) -> Result<Record, Error> {
-    let valid = RecordHeader::decode(location.address, bytes)
-        .map(|(header, _)| header)
-        .filter(|header| header.index == index && header.len == location.len)
-        .map(|header| {
-            (
-                header,
-                bytes.slice(bytes.len().min(HEADER_BYTES as usize)..),
-            )
-        })
-        .filter(|(header, payload)| crc32fast::hash(payload) == header.payload_crc);
-    match valid {
-        Some((header, payload)) => Ok(Record {
-            index,
-            term: header.term,
-            kind: header.kind,
-            payload,
-        }),
-        None => Err(location.damaged(index, None)),
-    }
+    let payload = bytes.slice(bytes.len().min(HEADER_BYTES as usize)..);
+    let (header, _) = RecordHeader::decode(location.address, bytes)
+        .filter(|(header, _)| header.index == index && header.len == location.len)
+        .filter(|(header, _)| crc32fast::hash(&payload) == header.payload_crc)
+        .ok_or_else(|| location.damaged(index))?;
+    Ok(Record {
+        index,
+        term: header.term,
+        kind: header.kind,
+        payload,
+    })
 }

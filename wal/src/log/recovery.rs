@@ -133,7 +133,7 @@ pub(super) fn open(
         failed: OnceLock::new(),
     };
     if fresh {
-        log.restart(0, 0)?;
+        log.reset(0, 0)?;
     } else {
         log.finish_recovery(assembled.obsolete)?;
     }
@@ -206,12 +206,7 @@ pub(super) fn known_durable(
 
 /// Returns the error for a non-empty log of which no usable segment remains.
 pub(super) fn all_lost(first: u64) -> Error {
-    Error::Damaged {
-        file: segment_name(first.max(1)),
-        offset: 0,
-        index: None,
-        term: None,
-    }
+    Error::damaged_file(segment_name(first.max(1)))
 }
 
 fn read_segment_header(
@@ -246,11 +241,7 @@ impl Log {
         if let Some(oldest) = oldest.filter(|_| !obsolete.is_empty()) {
             self.save_mark(oldest)?;
         }
-        for name in obsolete {
-            self.backend
-                .remove(&name)
-                .map_err(|e| self.stop(Error::at("remove", &name, e)))?;
-        }
+        self.remove_files(obsolete.into_iter())?;
         self.backend
             .sync()
             .map_err(|e| self.stop(Error::at("sync", "the log's directory", e)))?;

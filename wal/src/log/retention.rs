@@ -25,7 +25,13 @@ const MAX_COPY_BYTES: u64 = 64 << 20;
 const COPY_BATCH_BYTES: usize = 1 << 20;
 
 impl Log {
-    pub(super) fn drop_segments_below(&self, first: u64) -> Result<u64, Error> {
+    /// Drops the segments that contain only entries before `first`, and returns the new first index. Their files are
+    /// recycled or removed.
+    ///
+    /// # Errors
+    /// Returns [`Error::Io`] and stops the log if a file operation fails.
+    pub fn drop_prefix(&self, first: u64) -> Result<u64, Error> {
+        self.check()?;
         let _guard = self.retention_lock.lock();
         let (dropped, oldest) = {
             let writer = self.writer.lock();
@@ -47,7 +53,12 @@ impl Log {
         Ok(self.first_index())
     }
 
-    pub(super) fn remove_spares(&self) -> Result<(), Error> {
+    /// Frees disk space by removing all spare files but one, which lets the log start its next segment.
+    ///
+    /// # Errors
+    /// Returns [`Error::Io`] and stops the log if a removal fails.
+    pub fn drop_spares(&self) -> Result<(), Error> {
+        self.check()?;
         let mut spares = self.spares.lock();
         // Keep one file of the standard size for the next segment.
         let usual = |spare: &Spare| spare.len == self.options.segment_bytes;
@@ -58,7 +69,7 @@ impl Log {
         self.remove_files(removed.into_iter().map(|spare| spare.name))
     }
 
-    fn remove_files(&self, names: impl Iterator<Item = String>) -> Result<(), Error> {
+    pub(super) fn remove_files(&self, names: impl Iterator<Item = String>) -> Result<(), Error> {
         for name in names {
             let removed = self.backend.remove(&name);
             removed.map_err(|e| self.stop(Error::at("remove", &name, e)))?;
@@ -66,7 +77,14 @@ impl Log {
         Ok(())
     }
 
-    pub(super) fn restart(&self, index: u64, term: u64) -> Result<(), Error> {
+    /// Drops all entries. The log continues after the snapshot position `index`, `term`. The change is atomic, and
+    /// durable on return.
+    ///
+    /// # Errors
+    /// Returns [`Error::Full`] if there is no space for a new segment, or [`Error::OutOfOrder`] if a number exceeds
+    /// 2⁶⁰; nothing changes in either case. [`Error::Io`] stops the log.
+    pub fn reset(&self, index: u64, term: u64) -> Result<(), Error> {
+        self.check()?;
         if index > MAX_NUMBER || term > MAX_NUMBER {
             let reason = NUMBER_TOO_HIGH;
             return Err(Error::OutOfOrder {
@@ -85,7 +103,16 @@ impl Log {
         )
     }
 
-    pub(super) fn erase_front(&self, first: u64) -> Result<bool, Error> {
+    /// Drops all entries before `first`, and removes every byte of them, and of previously dropped or superseded
+    /// entries, from all files. This copies the entries from `first` onwards. The change is atomic, and durable on
+    /// return.
+    ///
+    /// Returns `false` and changes nothing if an entry to be copied is corrupt, or if more than 64 MiB would be copied.
+    ///
+    /// # Errors
+    /// Returns [`Error::Full`] and changes nothing if there is no space for the copy. [`Error::Io`] stops the log.
+    pub fn erase_prefix(&self, first: u64) -> Result<bool, Error> {
+        self.check()?;
         let _guard = self.retention_lock.lock();
         let writer = self.writer.lock();
         let (base, last, bytes) = {

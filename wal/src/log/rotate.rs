@@ -127,10 +127,9 @@ impl Log {
         let mut map = self.map.write();
         let file = self.files.opened(header.number, Arc::clone(&spare.file));
         map.push_segment(header, name.clone(), file);
-        match purpose {
-            Purpose::Append => map.push_entries(&placed),
-            // The caller removes the earlier segments from the map and deletes their files.
-            Purpose::Start => {}
+        // After a start, the caller removes the earlier segments from the map and deletes their files.
+        if purpose == Purpose::Append {
+            map.push_entries(&placed);
         }
         writer.newest_first = prev.0 + 1;
         debug_assert!(purpose == Purpose::Start || map.is_consistent(), "{map:?}");
@@ -174,8 +173,14 @@ impl Log {
         self.spares.lock().iter().any(|spare| spare.len == len)
     }
 
-    /// Holds no lock during I/O, and takes no file out of the pool, where an erase must find the recycled ones.
-    pub(super) fn prepare_spare(&self) -> Result<(), Error> {
+    /// Preallocates a spare file for the next segment unless one exists, as it does after a segment is dropped. Otherwise
+    /// the append that starts the segment has to do that. Other operations continue meanwhile.
+    ///
+    /// # Errors
+    /// Returns [`Error::Full`] if the disk is full. Any other error stops the log.
+    pub fn prepare(&self) -> Result<(), Error> {
+        self.check()?;
+        // Holds no lock during I/O, and takes no file out of the pool, where an erase must find the recycled ones.
         if !self.has_spare() {
             let spare = self.create_spare(self.options.segment_bytes)?;
             self.spares.lock().push(spare);

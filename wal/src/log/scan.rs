@@ -5,7 +5,7 @@
 //! requires the log's durable position, to which the scan contributes [`Scan::durable`].
 
 use crate::bytes_le::{get_u64, slice};
-use crate::record::{ALIGNMENT, HEADER_BYTES, RecordAddress, RecordHeader, stored_bytes};
+use crate::record::{ALIGNMENT, HEADER_BYTES, RecordHeader, stored_bytes};
 use crate::segment::{RECORDS_AT, SegmentHeader};
 
 /// A block of zeros, for skipping unwritten space.
@@ -34,7 +34,7 @@ pub(super) struct Scan {
 /// Scans a segment. `bytes` is the whole file, which may be shorter than its header claims.
 pub(super) fn scan(header: &SegmentHeader, bytes: &[u8]) -> Scan {
     let mut scan = Scan::default();
-    let (mut offset, mut index, mut link) = (RECORDS_AT, header.prev_index + 1, Some(header.link));
+    let (mut offset, mut index, mut link) = (RECORDS_AT, header.prev_index + 1, header.link);
     while let Some(found) = next_record(header, bytes, offset, index, link) {
         if let Some(back) = Some(found.header.durable_back).filter(|back| *back != u32::MAX) {
             let position = header.position + u64::from(found.offset);
@@ -42,7 +42,7 @@ pub(super) fn scan(header: &SegmentHeader, bytes: &[u8]) -> Scan {
         }
         offset = found.end;
         index = found.header.index + 1;
-        link = Some(found.checksum);
+        link = found.checksum;
         scan.found.push(found);
     }
     scan
@@ -54,11 +54,10 @@ fn next_record(
     bytes: &[u8],
     offset: u32,
     index: u64,
-    link: Option<u32>,
+    link: u32,
 ) -> Option<ScannedRecord> {
-    let expected = record_at(header, bytes, offset).filter(|found| {
-        found.header.index == index && link.is_none_or(|link| link == found.header.link)
-    });
+    let expected = record_at(header, bytes, offset)
+        .filter(|found| found.header.index == index && found.header.link == link);
     expected.or_else(|| {
         // The index is the second word of a header, so one comparison rules out most offsets. Blocks of zeros are
         // skipped entirely.
@@ -91,15 +90,8 @@ fn next_record(
 
 /// Returns the record at `offset`, if its header is valid at that address.
 fn record_at(header: &SegmentHeader, bytes: &[u8], offset: u32) -> Option<ScannedRecord> {
-    let address = RecordAddress {
-        salt: header.salt,
-        segment: header.number,
-        offset,
-    };
-    let (record, checksum) = RecordHeader::decode(
-        address,
-        slice(bytes, offset as usize, HEADER_BYTES as usize)?,
-    )?;
+    let encoded = slice(bytes, offset as usize, HEADER_BYTES as usize)?;
+    let (record, checksum) = RecordHeader::decode(header.address(offset), encoded)?;
     let end = offset
         .checked_add(stored_bytes(record.len)?)?
         .checked_add(u32::from(record.gap) * ALIGNMENT)

@@ -23,7 +23,7 @@ impl FaultFile {
     ) -> io::Result<T> {
         let (mut disk, fault) = self.disk.begin(operation, Some(self.epoch))?;
         // A write at the stop point takes effect, but its caller sees a failure.
-        let stops = disk.stop_after.is_some_and(|limit| disk.changes > limit);
+        let stops = disk.has_stopped();
         let free_bytes = disk
             .capacity
             .map(|capacity| capacity.saturating_sub(disk.used()));
@@ -58,16 +58,11 @@ impl BackendFile for FaultFile {
             if matches!(&file.unreadable, Some(bad) if bad.start < end && offset < bad.end) {
                 return Err(unreadable());
             }
-            let wanted = if fault == Some(FaultKind::Half) {
-                buf.len() / 2
-            } else {
-                buf.len()
+            let buf = match fault {
+                Some(FaultKind::Half) => buf.split_at_mut(buf.len() / 2).0,
+                _ => buf,
             };
-            Ok(read_from(
-                &file.visible,
-                offset,
-                buf.get_mut(..wanted).unwrap_or_default(),
-            ))
+            Ok(read_from(&file.visible, offset, buf))
         })
     }
 
