@@ -1,6 +1,6 @@
-//! Decoding of little-endian fields from untrusted input, and the prefix that all of this crate's formats share.
+//! Bounds-checked access to bytes, and the checksums and the prefix that all of this crate's formats share.
 
-/// A cursor over bytes. Its methods return `None` if too few bytes remain.
+/// A cursor over bytes with little-endian fields. Its methods return `None` if too few bytes remain.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
@@ -43,17 +43,41 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// Copies `field` to offset `at`, if it fits. Returns the offset after it.
+pub(crate) fn put(bytes: &mut [u8], at: usize, field: &[u8]) -> usize {
+    if let Some(place) = bytes.get_mut(at..at + field.len()) {
+        place.copy_from_slice(field);
+    }
+    at + field.len()
+}
+
+/// Copies as much of `from` as fits into `to`, and returns the number of bytes copied.
+pub(crate) fn copy_prefix(from: &[u8], to: &mut [u8]) -> usize {
+    put(to, 0, from.get(..to.len()).unwrap_or(from))
+}
+
+/// Computes the CRC-32 of the concatenation of `parts`.
+pub(crate) fn checksum(parts: &[&[u8]]) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    for part in parts {
+        hasher.update(part);
+    }
+    hasher.finalize()
+}
+
+/// Returns `bytes` followed by their CRC-32.
+pub(crate) fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+    bytes
+}
+
 /// Size of the prefix: magic (8), version (4) and a checksum of both (4).
 pub(crate) const PREFIX_BYTES: usize = 16;
 
 /// Encodes the prefix. Its checksum is at the same offset in all versions, which distinguishes a newer format from
 /// corruption.
 pub(crate) fn prefix(magic: [u8; 8], version: u32) -> Vec<u8> {
-    let mut bytes = magic.to_vec();
-    bytes.extend_from_slice(&version.to_le_bytes());
-    let checksum = crc32fast::hash(&bytes);
-    bytes.extend_from_slice(&checksum.to_le_bytes());
-    bytes
+    with_checksum([&magic[..], &version.to_le_bytes()].concat())
 }
 
 /// Reads a prefix and returns its version, or `None` if it is not a valid prefix with this magic.

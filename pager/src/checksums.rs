@@ -35,13 +35,13 @@ use std::sync::Arc;
 
 use ferrolite_wal::backend::BackendFile;
 
-pub(crate) use block::{BLOCK_BYTES, BLOCK_PAGES, Block, Identity};
+pub(crate) use block::{BLOCK_BYTES, BLOCK_PAGES, Block, Identity, locate};
 pub(crate) use cache::ChecksumFile;
 pub use cache::MAX_BLOCKS;
 pub(crate) use reader::ChecksumReader;
 
 use crate::bytes::{self, Reader};
-use crate::error::Error;
+use crate::error::{Error, check_version};
 use crate::format::is_page_size;
 
 /// Magic number of a checksum file.
@@ -76,22 +76,15 @@ impl PageChecksum {
 /// Computes the checksum of a page.
 #[must_use]
 pub fn page_checksum(page_no: u32, page: &[u8]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&page_no.to_le_bytes());
-    hasher.update(page);
-    hasher.finalize()
+    bytes::checksum(&[&page_no.to_le_bytes(), page])
 }
 
 /// Encodes the header block: prefix, page size, a checksum of both, and zero padding.
 fn header(page_size: u32) -> [u8; BLOCK_BYTES] {
     let mut fields = bytes::prefix(MAGIC, CHECKSUMS_VERSION);
     fields.extend_from_slice(&page_size.to_le_bytes());
-    let checksum = crc32fast::hash(&fields);
-    fields.extend_from_slice(&checksum.to_le_bytes());
     let mut header = [0; BLOCK_BYTES];
-    if let Some(place) = header.get_mut(..fields.len()) {
-        place.copy_from_slice(&fields);
-    }
+    bytes::put(&mut header, 0, &bytes::with_checksum(fields));
     header
 }
 
@@ -124,13 +117,7 @@ pub(crate) fn read_header(
     let Some(version) = bytes::version(&mut reader, MAGIC) else {
         return Ok(Header::Damaged);
     };
-    if version > CHECKSUMS_VERSION {
-        return Err(Error::NewerFormat {
-            path: path.display().to_string(),
-            found: version,
-            supported: CHECKSUMS_VERSION,
-        });
-    }
+    check_version(path, version, CHECKSUMS_VERSION)?;
     // The page size determines the whole block, so any other difference is corruption.
     Ok(match reader.u32() {
         Some(page_size) if is_page_size(page_size) && found == header(page_size) => {

@@ -1,13 +1,16 @@
 //! Page corruption: the error for a page that fails its checksum.
 
-use std::fmt;
 use std::io;
 
 /// A page whose content differs from what was written, because of the disk and not because of a crash.
 ///
 /// Reads return it wrapped in an I/O error, from which [`CorruptPage::of`] extracts it. The page can be fetched from
 /// another node and restored with [`PageFile::repair`](crate::PageFile::repair).
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("page {page_no} of {path} is corrupt: expected checksum {expected:08x}, {}", match found {
+    Some(found) => format!("found {found:08x}"),
+    None => "but the page cannot be read".to_owned(),
+})]
 #[non_exhaustive]
 pub struct CorruptPage {
     /// The database file.
@@ -33,19 +36,3 @@ impl CorruptPage {
         io::Error::new(io::ErrorKind::InvalidData, self)
     }
 }
-
-impl fmt::Display for CorruptPage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "page {} of {} is corrupt: expected checksum {:08x}, ",
-            self.page_no, self.path, self.expected
-        )?;
-        match self.found {
-            Some(found) => write!(f, "found {found:08x}"),
-            None => write!(f, "but the page cannot be read"),
-        }
-    }
-}
-
-impl std::error::Error for CorruptPage {}

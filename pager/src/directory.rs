@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ferrolite_wal::backend::{Backend, BackendFile, Layer, Layout, paths};
+use ferrolite_wal::backend::{Backend, BackendFile, FileExt, Layer, Layout, paths};
 
 use crate::blank::is_blank_page;
 use crate::checksums::CHECKSUMS_SUFFIX;
@@ -40,32 +40,15 @@ impl Directory {
     #[must_use]
     pub fn at(path: &Path) -> Directory {
         Directory {
-            backend: Arc::new(RealDirectory {
-                path: path.to_path_buf(),
-                is_read_only: false,
-            }),
-            path: path.to_path_buf(),
             is_real: true,
-            prefix: String::new(),
-            layer: Layer::default(),
-            observers: Vec::new(),
+            ..Directory::on(RealDirectory::new(path, false), path)
         }
     }
 
     /// Refers to the file system directory `path` for reading only.
     #[must_use]
     pub fn read_only(path: &Path) -> Directory {
-        Directory {
-            backend: Arc::new(RealDirectory {
-                path: path.to_path_buf(),
-                is_read_only: true,
-            }),
-            path: path.to_path_buf(),
-            is_real: false,
-            prefix: String::new(),
-            layer: Layer::default(),
-            observers: Vec::new(),
-        }
+        Directory::on(RealDirectory::new(path, true), path)
     }
 
     /// Refers to the files of `backend`. `path` is used only in messages.
@@ -352,6 +335,11 @@ struct RealDirectory {
 }
 
 impl RealDirectory {
+    fn new(path: &Path, is_read_only: bool) -> Arc<Self> {
+        let path = path.to_path_buf();
+        Arc::new(Self { path, is_read_only })
+    }
+
     fn check(&self) -> io::Result<()> {
         if self.is_read_only {
             Err(io::ErrorKind::ReadOnlyFilesystem.into())
@@ -415,7 +403,7 @@ impl BackendFile for RealFile {
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
         let mut done = 0;
         while let Some(rest) = buf.get_mut(done..).filter(|rest| !rest.is_empty()) {
-            match sys::read_at(&self.0, rest, offset.saturating_add(done as u64)) {
+            match self.0.read_at(rest, offset.saturating_add(done as u64)) {
                 Ok(0) => break,
                 Ok(n) => done += n,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
@@ -426,7 +414,7 @@ impl BackendFile for RealFile {
     }
 
     fn write_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
-        sys::write_all_at(&self.0, buf, offset)
+        self.0.write_all_at(buf, offset)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

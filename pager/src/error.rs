@@ -155,6 +155,20 @@ impl Error {
         }
     }
 
+    pub(crate) fn refused(reason: &'static str) -> Error {
+        Error::Refused { reason }
+    }
+
+    /// Creates the error for a database with one corrupt page.
+    pub(crate) fn unsound(path: &Path, page: u32, description: impl Into<String>) -> Error {
+        let description = description.into();
+        Error::Unsound {
+            path: path.display().to_string(),
+            problem: Box::new(Problem { page, description }),
+            problems: 1,
+        }
+    }
+
     pub(crate) fn damaged(path: &Path, reason: &'static str) -> Error {
         Error::Damaged {
             path: path.display().to_string(),
@@ -175,12 +189,7 @@ impl Error {
     #[must_use]
     pub fn is_full(&self) -> bool {
         match self {
-            Error::Io { source, .. } => {
-                matches!(
-                    source.kind(),
-                    io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-                ) || is_out_of_descriptors(source)
-            }
+            Error::Io { source, .. } => is_disk_full(source) || is_out_of_descriptors(source),
             Error::Wal(error) => error.is_full(),
             _ => false,
         }
@@ -252,4 +261,36 @@ impl Error {
             _ => false,
         }
     }
+}
+
+/// Fails with [`Error::TooLarge`] if `len` exceeds `max`.
+pub(crate) fn check_limit(what: &'static str, len: u64, max: u64) -> Result<(), Error> {
+    if len > max {
+        return Err(Error::TooLarge { what, len, max });
+    }
+    Ok(())
+}
+
+/// Fails with [`Error::NewerFormat`] if the version `found` in `path` is not supported.
+pub(crate) fn check_version(path: &Path, found: u32, supported: u32) -> Result<(), Error> {
+    if found > supported {
+        return Err(Error::NewerFormat {
+            path: path.display().to_string(),
+            found,
+            supported,
+        });
+    }
+    Ok(())
+}
+
+/// Returns whether the disk is full or the user's quota is exceeded.
+pub(crate) fn is_disk_full(error: &io::Error) -> bool {
+    use io::ErrorKind::{QuotaExceeded, StorageFull};
+    matches!(error.kind(), StorageFull | QuotaExceeded)
+}
+
+/// Adds the operation and the path to the message of an I/O error.
+pub(crate) fn named(operation: &str, path: &Path, error: io::Error) -> io::Error {
+    let message = format!("cannot {operation} {}: {error}", path.display());
+    io::Error::new(error.kind(), message)
 }

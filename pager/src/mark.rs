@@ -57,12 +57,8 @@ struct Value {
 }
 
 impl Value {
-    fn encode(self) -> [u8; 16] {
-        let mut bytes = [0; 16];
-        let (done, target) = bytes.split_at_mut(8);
-        done.copy_from_slice(&self.done.to_le_bytes());
-        target.copy_from_slice(&self.target.to_le_bytes());
-        bytes
+    fn encode(self) -> Vec<u8> {
+        [self.done, self.target].map(u64::to_le_bytes).concat()
     }
 
     fn decode(bytes: &[u8]) -> Option<Value> {
@@ -76,10 +72,7 @@ impl Value {
 }
 
 fn invalid_mark() -> Error {
-    Error::Damaged {
-        path: KIND.name.to_owned(),
-        reason: "its indexes are inconsistent",
-    }
+    Error::damaged(KIND.name.as_ref(), "its indexes are inconsistent")
 }
 
 impl CheckpointMark {
@@ -193,9 +186,7 @@ impl CheckpointMark {
     /// Returns [`Error::Refused`] if `done` is above `target`, and [`Error::Wal`] if the mark cannot be written.
     pub fn install(&self, done: u64, target: u64) -> Result<(), Error> {
         if done > target {
-            return Err(Error::Refused {
-                reason: "a checkpoint is done beyond its target",
-            });
+            return Err(Error::refused("a checkpoint is done beyond its target"));
         }
         self.update(|_| Value { done, target })?;
         self.installs.fetch_add(1, Ordering::AcqRel);
@@ -233,9 +224,7 @@ impl CheckpointMark {
             self.slots.save(&next.encode())?;
             *value = next;
         }
-        if next.done >= self.interrupted.load(Ordering::Acquire) {
-            self.settle();
-        }
+        self.settle_through(next.done);
         Ok(())
     }
 }

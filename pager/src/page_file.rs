@@ -29,13 +29,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use ferrolite_wal::backend::{BackendFile, Layer, Layout};
+use ferrolite_wal::backend::{BackendFile, Layer, Layout, paths};
 use parking_lot::Mutex;
 
 use crate::cache::{CacheScope, PageCache};
-use crate::checksums::CHECKSUMS_SUFFIX;
+use crate::checksums::{CHECKSUMS_SUFFIX, ChecksumFile};
 use crate::directory::Directory;
-use crate::error::Error;
+use crate::error::{Error, is_disk_full, named};
 use crate::mark::CheckpointMark;
 use checked::Checked;
 
@@ -56,29 +56,12 @@ pub struct PageFile {
     /// Serializes syncs, because the kernel reports a write-back error to only one of two concurrent syncs.
     syncing: Mutex<()>,
     /// The first failure of a write, truncation or sync. All later ones return it.
-    failed: OnceLock<Failure>,
+    failed: OnceLock<Arc<io::Error>>,
 }
 
-/// A cloneable I/O error.
-#[derive(Debug, Clone)]
-struct Failure(Arc<io::Error>);
-
-impl std::fmt::Display for Failure {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for Failure {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        self.0.source()
-    }
-}
-
-impl From<&Failure> for io::Error {
-    fn from(failure: &Failure) -> io::Error {
-        io::Error::new(failure.0.kind(), failure.clone())
-    }
+/// Returns a latched failure as an error of its own.
+fn repeated(failure: &Arc<io::Error>) -> io::Error {
+    io::Error::new(failure.kind(), Arc::clone(failure))
 }
 
 impl PageFile {
@@ -141,11 +124,11 @@ impl PageFile {
         page_size: u32,
         mark: Arc<CheckpointMark>,
     ) -> Result<PageFile, Error> {
-        let (file, checked, is_new) = Checked::open(directory, name, page_size, Some(mark))?;
+        let (file, is_new) = Checked::open(directory, name, page_size, Some(mark))?;
         if is_new {
             directory.sync()?;
         }
-        Ok(PageFile::new(directory, name, file, Some(checked)))
+        Ok(file)
     }
 
     /// Like [`open_checked_in`](PageFile::open_checked_in), but does not sync the directory, so that one sync can cover
@@ -159,8 +142,7 @@ impl PageFile {
         page_size: u32,
         mark: Arc<CheckpointMark>,
     ) -> Result<PageFile, Error> {
-        let (file, checked, _) = Checked::open(directory, name, page_size, Some(mark))?;
-        Ok(PageFile::new(directory, name, file, Some(checked)))
+        Ok(Checked::open(directory, name, page_size, Some(mark))?.0)
     }
 
     /// Opens a file with its checksums to install snapshot pages. The caller must sync the directory.
@@ -169,8 +151,7 @@ impl PageFile {
         name: &str,
         page_size: u32,
     ) -> Result<PageFile, Error> {
-        let (file, checked, _) = Checked::open(directory, name, page_size, None)?;
-        Ok(PageFile::new(directory, name, file, Some(checked)))
+        Ok(Checked::open(directory, name, page_size, None)?.0)
     }
 
     fn new(
@@ -275,17 +256,16 @@ impl PageFile {
     /// See [`write_at`](PageFile::write_at).
     pub fn flush(&self) -> io::Result<()> {
         self.check()?;
-        let flushed = self
-            .checked
-            .as_ref()
-            .map_or(Ok(()), Checked::write_checksums);
-        self.latch("write checksums", flushed)
+        let Some(checked) = &self.checked else {
+            return Ok(());
+        };
+        self.latch("write checksums", checked.change(ChecksumFile::flush))
     }
 
     /// Makes the next [`sync`](Self::sync) cover what was written and [flushed](Self::flush) before the file was reopened.
     pub fn resume_unsynced(&self) {
         if let Some(checked) = &self.checked {
-            checked.resume_unsynced();
+            checked.change(ChecksumFile::resume_unsynced);
         }
     }
 
@@ -304,7 +284,7 @@ impl PageFile {
     /// Returns the I/O error with the path added.
     #[allow(clippy::len_without_is_empty)] // An empty file is not a special case.
     pub fn len(&self) -> io::Result<u64> {
-        self.file.len().map_err(|e| self.named("measure", e))
+        self.file.len().map_err(|e| named("measure", &self.path, e))
     }
 
     /// Truncates the file to `len` bytes, or extends it with zeros.
@@ -344,7 +324,7 @@ impl PageFile {
     fn read_raw(&self, pos: u64, buf: &mut [u8]) -> io::Result<usize> {
         self.file
             .read_at(pos, buf)
-            .map_err(|e| self.named("read", e))
+            .map_err(|e| named("read", &self.path, e))
     }
 
     fn write_raw(&self, pos: u64, buf: &[u8]) -> io::Result<()> {
@@ -373,30 +353,16 @@ impl PageFile {
         cached.change(page_at(first)..=page_at(last), change)
     }
 
-    fn named(&self, operation: &str, error: io::Error) -> io::Error {
-        io::Error::new(
-            error.kind(),
-            format!("cannot {operation} {}: {error}", self.path.display()),
-        )
-    }
-
     fn check(&self) -> io::Result<()> {
         self.failed
             .get()
-            .map_or(Ok(()), |failure| Err(failure.into()))
+            .map_or(Ok(()), |failure| Err(repeated(failure)))
     }
 
     /// Latches a failure unless the disk is full. A write that fails for lack of space loses no earlier data.
     fn latch<T>(&self, operation: &str, result: io::Result<T>) -> io::Result<T> {
         match result {
-            Err(e)
-                if matches!(
-                    e.kind(),
-                    io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-                ) =>
-            {
-                Err(self.named(operation, e))
-            }
+            Err(e) if is_disk_full(&e) => Err(named(operation, &self.path, e)),
             result => self.latch_all(operation, result),
         }
     }
@@ -404,8 +370,8 @@ impl PageFile {
     /// Latches any failure. A sync that fails for lack of space has dropped the data that it should have written.
     fn latch_all<T>(&self, operation: &str, result: io::Result<T>) -> io::Result<T> {
         result.map_err(|e| {
-            let error = Failure(Arc::new(self.named(operation, e)));
-            self.failed.get_or_init(|| error).into()
+            let error = Arc::new(named(operation, &self.path, e));
+            repeated(self.failed.get_or_init(|| error))
         })
     }
 }
@@ -415,13 +381,10 @@ pub(crate) fn split(path: &Path) -> Result<(Directory, &str), Error> {
     let name = path
         .file_name()
         .and_then(|name| name.to_str())
-        .ok_or(Error::Refused {
-            reason: "the path has no file name, or the name is not UTF-8",
-        })?;
-    let parent = path
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty());
-    Ok((Directory::at(parent.unwrap_or(Path::new("."))), name))
+        .ok_or(Error::refused(
+            "the path has no file name, or the name is not UTF-8",
+        ))?;
+    Ok((Directory::at(paths::parent(path)), name))
 }
 
 #[cfg(test)]

@@ -1,25 +1,15 @@
-//! Operating-system-specific calls: positional I/O, file permissions, paths and renames.
+//! Operating-system-specific calls: file permissions, paths and renames.
 
-use std::fs::{File, OpenOptions};
+use std::fs::OpenOptions;
 use std::io;
 #[cfg(unix)]
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use ferrolite_wal::backend::{FileExt, paths};
+use ferrolite_wal::backend::paths;
 pub(crate) use ferrolite_wal::backend::{is_removed, remove_file, sync_directory};
 
 use crate::naming::is_device_name;
-
-/// Reads at `offset`. The read may be short.
-pub(crate) fn read_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-    file.read_at(buf, offset)
-}
-
-/// Writes all of `buf` at `offset`.
-pub(crate) fn write_all_at(file: &File, buf: &[u8], offset: u64) -> io::Result<()> {
-    file.write_all_at(buf, offset)
-}
 
 /// Returns options that restrict a newly created file to its owner, on Unix.
 #[cfg_attr(not(unix), allow(unused_mut))]

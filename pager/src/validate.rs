@@ -110,9 +110,7 @@ pub fn header<S: Source + ?Sized>(source: &S) -> Result<Header, Error> {
 /// # Errors
 /// See [`header()`]. Without a valid header, the pages cannot be checked.
 pub fn examine<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
-    let opened = source.open()?;
-    let (header, pages) = header::read(&opened)?;
-    let mut usage = PageUsage::new(&opened, header, pages);
+    let mut usage = PageUsage::new(source.open()?, header::read)?;
     walk(&mut usage)?;
     Ok(usage.report())
 }
@@ -123,9 +121,8 @@ pub fn examine<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
 /// # Errors
 /// See [`examine`], except that UTF-16 is accepted.
 pub fn examine_texts<S: Source + ?Sized>(source: &S) -> Result<(Report, InvalidTexts), Error> {
-    let opened = source.open()?;
-    let (header, pages) = header::read_any(&opened)?;
-    let mut usage = PageUsage::new(&opened, header, pages);
+    let mut usage = PageUsage::new(source.open()?, header::read_any)?;
+    let header = usage.header;
     usage.texts = (header.text_encoding == 1).then(InvalidTexts::default);
     pointer_map::claim(&mut usage);
     walk_without_pointer_map(&mut usage)?;
@@ -149,20 +146,15 @@ fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
 /// # Errors
 /// See [`examine`].
 pub fn examine_replica<S: Source + ?Sized>(source: &S) -> Result<Report, Error> {
-    let opened = source.open()?;
-    let (header, pages) = header::read(&opened)?;
-    let mut usage = PageUsage::new(&opened, header, pages);
-    if has_pointer_map(&header) {
+    let mut usage = PageUsage::new(source.open()?, header::read)?;
+    let header = usage.header;
+    if header.is_auto_vacuum() || header.incremental_vacuum {
         walk_without_pointer_map(&mut usage)?;
         usage.header = header;
     } else {
         walk(&mut usage)?;
     }
     Ok(usage.report())
-}
-
-fn has_pointer_map(header: &Header) -> bool {
-    header.is_auto_vacuum() || header.incremental_vacuum
 }
 
 fn walk_without_pointer_map(usage: &mut PageUsage<'_>) -> Result<(), Error> {
@@ -177,9 +169,7 @@ fn walk_without_pointer_map(usage: &mut PageUsage<'_>) -> Result<(), Error> {
 /// # Errors
 /// See [`examine_texts`].
 pub fn schema<S: Source + ?Sized>(source: &S) -> Result<Vec<SchemaEntry>, Error> {
-    let opened = source.open()?;
-    let (header, pages) = header::read_any(&opened)?;
-    schema::entries(&mut PageUsage::new(&opened, header, pages))
+    schema::entries(&mut PageUsage::new(source.open()?, header::read_any)?)
 }
 
 /// Returns the pages of an auto-vacuum database that are unused without its pointer map, regardless of the map's
@@ -190,9 +180,7 @@ pub fn schema<S: Source + ?Sized>(source: &S) -> Result<Vec<SchemaEntry>, Error>
 pub fn unused_without_pointer_map<S: Source + ?Sized>(
     source: &S,
 ) -> Result<Option<Vec<u32>>, Error> {
-    let opened = source.open()?;
-    let (header, pages) = header::read(&opened)?;
-    let mut usage = PageUsage::new(&opened, header, pages);
+    let mut usage = PageUsage::new(source.open()?, header::read)?;
     walk_without_pointer_map(&mut usage)?;
     Ok(usage.is_sound().then(|| usage.unused_pages().collect()))
 }

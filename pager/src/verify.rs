@@ -27,9 +27,8 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::Arc;
 
-use ferrolite_wal::backend::{BackendFile, Layer};
+use ferrolite_wal::backend::Layer;
 
 use crate::checksums::{ChecksumReader, UNKNOWN_INDEX, page_checksum};
 use crate::directory::{Directory, is_corrupt_block};
@@ -37,7 +36,7 @@ use crate::error::Error;
 use crate::mark::CheckpointMark;
 use crate::naming;
 use crate::snapshot::pending_install_in;
-use crate::validate::{self, Header};
+use crate::validate::{self, Header, OpenFile};
 
 /// The subdirectories for databases and for an incoming snapshot.
 const DATABASES: &str = "databases";
@@ -172,20 +171,18 @@ impl fmt::Display for Damage {
         match &self.kind {
             DamageKind::Rot {
                 expected,
-                found: Some(found),
+                found,
                 index,
             } => {
-                write!(f, ": its checksum is {found:08x}, expected {expected:08x}")?;
-                written_by(f, *index)
-            }
-            DamageKind::Rot {
-                expected, index, ..
-            } => {
-                write!(
-                    f,
-                    ": the file ends before it; expected checksum {expected:08x}"
-                )?;
-                written_by(f, *index)
+                match found {
+                    Some(found) => write!(f, ": its checksum is {found:08x}, expected")?,
+                    None => write!(f, ": the file ends before it; expected checksum")?,
+                }
+                write!(f, " {expected:08x}")?;
+                match *index {
+                    UNKNOWN_INDEX => Ok(()),
+                    index => write!(f, ", as written by entry {index} or earlier"),
+                }
             }
             DamageKind::Sums => write!(f, ": the page checksums stored there are corrupt"),
             DamageKind::Structure(reason) | DamageKind::Unreadable(reason) => {
@@ -193,13 +190,6 @@ impl fmt::Display for Damage {
             }
         }
     }
-}
-
-fn written_by(f: &mut fmt::Formatter<'_>, index: u64) -> fmt::Result {
-    if index == UNKNOWN_INDEX {
-        return Ok(());
-    }
-    write!(f, ", as written by entry {index} or earlier")
 }
 
 /// Summarizes the data directory `dir`. Reads only file sizes, checksums and database headers, and skips corrupt ones.
@@ -346,65 +336,73 @@ fn pages_of(bytes: u64, page_size: u32) -> u32 {
 /// # Errors
 /// See [`verify`].
 pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<VerifyReport, Error> {
-    let mut verified = VerifyReport::default();
-    let mut on_damage = |verified: &mut VerifyReport, damage| {
-        verified.damaged += 1;
-        on_damage(damage);
+    let mut verifier = Verifier {
+        totals: VerifyReport::default(),
+        on_damage,
+        is_interrupted: true,
     };
-    let unreadable = |file: &Path, error: Error| {
+    // Without a mark, nothing was interrupted. With an unreadable mark, a checkpoint may have been.
+    match CheckpointMark::peek(&*files.root.backend()) {
+        Ok(mark) => verifier.is_interrupted = mark.is_some_and(|(done, target)| done < target),
+        Err(error) => verifier.unreadable(&files.root.path_of("checkpoint"), error)?,
+    }
+    if let Err(error) = pending_install_in(&files.incoming) {
+        verifier.unreadable(&files.incoming.path_of("complete"), error)?;
+    }
+    for (_, file) in files.list()? {
+        verifier.check_database(&files.databases, &file)?;
+    }
+    Ok(verifier.totals)
+}
+
+/// Opens a database file for validation.
+fn open(directory: &Directory, name: &str) -> Result<Option<OpenFile>, Error> {
+    let path = directory.path_of(name);
+    Ok(directory.open(name)?.map(|file| OpenFile { file, path }))
+}
+
+/// A verification in progress.
+struct Verifier<'a> {
+    totals: VerifyReport,
+    on_damage: &'a mut dyn FnMut(Damage),
+    is_interrupted: bool,
+}
+
+impl Verifier<'_> {
+    fn report(&mut self, file: &Path, place: Location, kind: DamageKind) {
+        self.totals.damaged += 1;
+        let file = file.display().to_string();
+        (self.on_damage)(Damage { file, place, kind });
+    }
+
+    /// Reports a file that cannot be decoded. An I/O error is returned instead.
+    fn unreadable(&mut self, file: &Path, error: Error) -> Result<(), Error> {
         if error.is_io() {
             return Err(error);
         }
-        Ok(Damage {
-            file: file.display().to_string(),
-            place: Location::File,
-            kind: DamageKind::Unreadable(error.to_string()),
-        })
-    };
-    // Without a mark, nothing was interrupted. With an unreadable mark, a checkpoint may have been.
-    let is_interrupted = match CheckpointMark::peek(&*files.root.backend()) {
-        Ok(mark) => mark.is_some_and(|(done, target)| done < target),
-        Err(error) => {
-            let damage = unreadable(&files.root.path_of("checkpoint"), error)?;
-            on_damage(&mut verified, damage);
-            true
-        }
-    };
-    if let Err(error) = pending_install_in(&files.incoming) {
-        let damage = unreadable(&files.incoming.path_of("complete"), error)?;
-        on_damage(&mut verified, damage);
+        let kind = DamageKind::Unreadable(error.to_string());
+        self.report(file, Location::File, kind);
+        Ok(())
     }
-    for (_, file) in files.list()? {
-        verified.databases += 1;
-        let path = files.databases.path_of(&file);
-        let Some(opened) = open(&files.databases, &file)? else {
-            continue;
+
+    fn check_database(&mut self, databases: &Directory, file: &str) -> Result<(), Error> {
+        self.totals.databases += 1;
+        let Some(opened) = open(databases, file)? else {
+            return Ok(());
         };
-        let header = validate::header(&opened);
-        let checksums = match ChecksumReader::open(&files.databases, &file) {
-            Ok(checksums) => checksums,
-            Err(error) => {
-                let damage = unreadable(&path, error)?;
-                on_damage(&mut verified, damage);
-                None
-            }
-        };
+        let header = validate::header(&opened).ok();
+        let checksums = ChecksumReader::open(databases, file)
+            .or_else(|error| self.unreadable(&opened.path, error).map(|()| None))?;
         if let Some(checksums) = checksums {
-            let mut check = PageCheck {
-                path: &path,
-                file: &opened.file,
-                header: header.as_ref().ok(),
-                is_interrupted,
-            };
-            check.run(checksums, &mut verified, &mut on_damage)?;
-        } else if let Ok(header) = &header {
+            self.check_pages(&opened, header, checksums)?;
+        } else if let Some(header) = header {
             let pages = u64::from(pages_of(opened.len()?, header.page_size));
-            verified.pages += pages;
-            verified.unverified_pages += pages;
+            self.totals.pages += pages;
+            self.totals.unverified_pages += pages;
         }
         let is_empty = opened.len()? == 0;
-        if is_empty || is_interrupted {
-            continue;
+        if is_empty || self.is_interrupted {
+            return Ok(());
         }
         let problems = match validate::examine_replica(&opened) {
             Ok(report) => report
@@ -415,85 +413,50 @@ pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<Ver
             Err(error) => vec![(Location::File, error.to_string())],
         };
         for (place, description) in problems {
-            let damage = Damage {
-                file: path.display().to_string(),
-                place,
-                kind: DamageKind::Structure(description),
-            };
-            on_damage(&mut verified, damage);
+            self.report(&opened.path, place, DamageKind::Structure(description));
         }
+        Ok(())
     }
-    Ok(verified)
-}
 
-/// Opens a database file for validation.
-fn open(directory: &Directory, name: &str) -> Result<Option<validate::OpenFile>, Error> {
-    let file = directory.open(name)?;
-    Ok(file.map(|file| validate::OpenFile {
-        file,
-        path: directory.path_of(name),
-    }))
-}
-
-/// Compares the pages of one file with their checksums.
-struct PageCheck<'a> {
-    path: &'a Path,
-    file: &'a Arc<dyn BackendFile>,
-    header: Option<&'a Header>,
-    is_interrupted: bool,
-}
-
-impl PageCheck<'_> {
-    fn run(
+    /// Compares the pages of one file with their checksums.
+    fn check_pages(
         &mut self,
+        OpenFile { file, path }: &OpenFile,
+        header: Option<Header>,
         mut checksums: ChecksumReader,
-        verified: &mut VerifyReport,
-        on_damage: &mut dyn FnMut(&mut VerifyReport, Damage),
     ) -> Result<(), Error> {
-        let checksum_damage = |offset, checksums: &ChecksumReader| Damage {
-            file: checksums.path().display().to_string(),
-            place: Location::Offset(offset),
-            kind: DamageKind::Sums,
-        };
         if checksums.page_size().is_none() {
-            on_damage(verified, checksum_damage(0, &checksums));
+            self.report(checksums.path(), Location::Offset(0), DamageKind::Sums);
         }
-        if let Some(header) = self.header {
+        if let Some(header) = header {
             checksums.assume_page_size(header.page_size);
         }
         let Some(page_size) = checksums.page_size() else {
             return Ok(());
         };
-        let failed = |e| Error::io("read", self.path, e);
-        let pages = pages_of(self.file.len().map_err(failed)?, page_size);
-        verified.pages += u64::from(pages);
+        let failed = |e| Error::io("read", path, e);
+        let pages = pages_of(file.len().map_err(failed)?, page_size);
+        self.totals.pages += u64::from(pages);
         let mut page = vec![0; page_size as usize];
         let mut last_bad_sector = None;
         for page_no in 1..=pages.max(checksums.pages()) {
-            let known = match checksums.get(page_no)? {
-                Ok(known) => known,
-                Err(offset) => {
-                    if last_bad_sector.replace(offset) != Some(offset) {
-                        on_damage(verified, checksum_damage(offset, &checksums));
-                    }
-                    None
-                }
-            };
-            let Some(known) = known else {
-                verified.unverified_pages += u64::from(page_no <= pages);
+            let known = checksums.get(page_no)?;
+            if let Err(offset) = known
+                && last_bad_sector.replace(offset) != Some(offset)
+            {
+                self.report(checksums.path(), Location::Offset(offset), DamageKind::Sums);
+            }
+            let Ok(Some(known)) = known else {
+                self.totals.unverified_pages += u64::from(page_no <= pages);
                 continue;
             };
             let position = u64::from(page_no - 1) * u64::from(page_size);
-            let read = match self.file.read_at(position, &mut page) {
+            let read = match file.read_at(position, &mut page) {
                 Ok(read) => read,
                 Err(error) if is_corrupt_block(&error) => 0,
                 Err(error) => {
-                    let damage = Damage {
-                        file: self.path.display().to_string(),
-                        place: Location::Page(page_no),
-                        kind: DamageKind::Unreadable(error.to_string()),
-                    };
-                    on_damage(verified, damage);
+                    let kind = DamageKind::Unreadable(error.to_string());
+                    self.report(path, Location::Page(page_no), kind);
                     continue;
                 }
             };
@@ -502,19 +465,15 @@ impl PageCheck<'_> {
                 continue;
             }
             if self.is_interrupted {
-                verified.unsettled_pages += 1;
+                self.totals.unsettled_pages += 1;
                 continue;
             }
-            let damage = Damage {
-                file: self.path.display().to_string(),
-                place: Location::Page(page_no),
-                kind: DamageKind::Rot {
-                    expected: known.sum,
-                    found,
-                    index: known.index,
-                },
+            let kind = DamageKind::Rot {
+                expected: known.sum,
+                found,
+                index: known.index,
             };
-            on_damage(verified, damage);
+            self.report(path, Location::Page(page_no), kind);
         }
         Ok(())
     }

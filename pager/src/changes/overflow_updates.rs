@@ -58,12 +58,7 @@ fn take(
     };
     let count = overflow_candidates.len();
     for payload in parsed.cells.iter().filter_map(|it| it.payload.as_ref()) {
-        let mut chain = Chain::from_parts(
-            version,
-            payload.overflow,
-            payload.total,
-            payload.local.len(),
-        );
+        let mut chain = Chain::new(version, payload);
         while !overflow_candidates.is_empty() && payload.overflow.is_some() {
             if let Ok(at) = overflow_candidates.binary_search(&chain.next) {
                 overflow_candidates.remove(at);

@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 
 use super::Transaction;
 use super::version::{Version, unsound};
-use crate::error::Error;
-use crate::format::table_page::{Cell, TablePage};
-use crate::format::u32_at;
+use crate::error::{Error, check_limit};
+use crate::format::table_page::TablePage;
+use crate::format::{Payload, u32_at};
 
 /// The location of a row: a leaf page and a cell in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -124,39 +124,24 @@ pub(super) fn compare(
     let (mut old, mut new) = (Cursor::new(before, old)?, Cursor::new(after, new)?);
     loop {
         let order = match (&old.at, &new.at) {
-            (Some((location, one)), Some((to, other))) => match one.row_id.cmp(&other.row_id) {
-                Ordering::Less => {
-                    rows.add_deleted(*location);
-                    Ordering::Less
-                }
-                Ordering::Greater => {
-                    rows.add_inserted(*to);
-                    Ordering::Greater
-                }
-                Ordering::Equal => {
-                    if differ(transaction, &old, one, &new, other, check_overflow)? {
-                        rows.add_changed(*location, *to);
-                    }
-                    Ordering::Equal
-                }
-            },
-            (Some((location, _)), None) => {
-                rows.add_deleted(*location);
-                Ordering::Less
-            }
-            (None, Some((location, _))) => {
-                rows.add_inserted(*location);
-                Ordering::Greater
-            }
+            (Some(one), Some(other)) => one.id.cmp(&other.id),
+            (Some(_), None) => Ordering::Less,
+            (None, Some(_)) => Ordering::Greater,
             (None, None) => return Ok(rows),
         };
-        if rows.stored_locations() > max_locations {
-            return Err(Error::TooLarge {
-                what: "a transaction in places of changed rows",
-                len: rows.stored_locations() as u64,
-                max: max_locations as u64,
-            });
+        match (order, &old.at, &new.at) {
+            (Ordering::Less, Some(row), _) => rows.add_deleted(row.location),
+            (Ordering::Greater, _, Some(row)) => rows.add_inserted(row.location),
+            (_, Some(one), Some(other)) => {
+                let (was, is) = (&one.payload, &other.payload);
+                if differ(transaction, &old, was, &new, is, check_overflow)? {
+                    rows.add_changed(one.location, other.location);
+                }
+            }
+            _ => {}
         }
+        let what = "a transaction in places of changed rows";
+        check_limit(what, rows.stored_locations() as u64, max_locations as u64)?;
         if order.is_le() {
             old.advance()?;
         }
@@ -170,9 +155,9 @@ pub(super) fn compare(
 fn differ(
     transaction: &Transaction<'_>,
     old: &Cursor<'_, '_>,
-    one: &Cell,
+    one: &Payload,
     new: &Cursor<'_, '_>,
-    other: &Cell,
+    other: &Payload,
     check_overflow: bool,
 ) -> Result<bool, Error> {
     if one.total != other.total || old.local(one) != new.local(other) {
@@ -216,21 +201,13 @@ impl Part {
 }
 
 impl<'c, 's> Chain<'c, 's> {
-    pub(super) fn new(version: &'c Version<'s>, cell: &Cell) -> Self {
-        Self::from_parts(version, cell.overflow, cell.total, cell.local.len())
-    }
-
-    pub(super) fn from_parts(
-        version: &'c Version<'s>,
-        first: Option<u32>,
-        total: u64,
-        local: usize,
-    ) -> Self {
+    pub(super) fn new(version: &'c Version<'s>, payload: &Payload) -> Self {
+        let outside = payload.total.saturating_sub(payload.local.len() as u64);
         Self {
             version,
             from: 0,
-            next: first.unwrap_or_default(),
-            left: first.map_or(0, |_| total.saturating_sub(local as u64)),
+            next: payload.overflow.unwrap_or_default(),
+            left: payload.overflow.map_or(0, |_| outside),
         }
     }
 
@@ -255,16 +232,22 @@ impl<'c, 's> Chain<'c, 's> {
     }
 }
 
-/// Replaces the contents of `record` with the cell's full record.
+/// Returns the row id and the payload of a cell of the leaf `node`, whose number is `page`.
+pub(super) fn row(node: &TablePage, page: u32, cell: usize) -> Result<(i64, Payload), Error> {
+    node.row(cell)
+        .ok_or_else(|| unsound(page, "a row extends past its page"))
+}
+
+/// Replaces the contents of `record` with the whole payload.
 pub(super) fn gather(
     version: &Version<'_>,
     node: &TablePage,
-    cell: &Cell,
+    payload: &Payload,
     record: &mut Vec<u8>,
 ) -> Result<(), Error> {
     record.clear();
-    record.extend_from_slice(node.local(cell));
-    let mut chain = Chain::new(version, cell);
+    record.extend_from_slice(node.local(payload));
+    let mut chain = Chain::new(version, payload);
     while let Some(part) = chain.part()? {
         record.extend_from_slice(part.content());
     }
@@ -277,10 +260,16 @@ pub(super) fn read(
     record: &mut Vec<u8>,
 ) -> Result<i64, Error> {
     let node = version.node(location.page)?;
-    let cell = node.row(location.cell.into());
-    let cell = cell.ok_or_else(|| unsound(location.page, "a row extends past its page"))?;
-    gather(version, &node, &cell, record)?;
-    Ok(cell.row_id)
+    let (row_id, payload) = row(&node, location.page, location.cell.into())?;
+    gather(version, &node, &payload, record)?;
+    Ok(row_id)
+}
+
+/// The row at a [`Cursor`].
+struct Row {
+    location: RowLocation,
+    id: i64,
+    payload: Payload,
 }
 
 /// A cursor over the rows of a list of leaves.
@@ -290,7 +279,7 @@ struct Cursor<'c, 's> {
     page: u32,
     node: Option<TablePage>,
     next: u16,
-    at: Option<(RowLocation, Cell)>,
+    at: Option<Row>,
 }
 
 impl<'c, 's> Cursor<'c, 's> {
@@ -308,8 +297,8 @@ impl<'c, 's> Cursor<'c, 's> {
     }
 
     /// Returns the local payload of a row in the current leaf.
-    fn local(&self, cell: &Cell) -> &[u8] {
-        self.node.as_ref().map_or(&[], |node| node.local(cell))
+    fn local(&self, payload: &Payload) -> &[u8] {
+        self.node.as_ref().map_or(&[], |node| node.local(payload))
     }
 
     fn advance(&mut self) -> Result<(), Error> {
@@ -318,14 +307,14 @@ impl<'c, 's> Cursor<'c, 's> {
             if let Some(node) = &self.node
                 && usize::from(self.next) < node.len()
             {
-                let row = node.row(self.next.into());
-                let row = row.ok_or_else(|| unsound(self.page, "a row extends past its page"))?;
-                let location = RowLocation {
-                    page: self.page,
-                    cell: self.next,
-                };
+                let (page, cell) = (self.page, self.next);
+                let (id, payload) = row(node, page, cell.into())?;
                 self.next += 1;
-                self.at = Some((location, row));
+                self.at = Some(Row {
+                    location: RowLocation { page, cell },
+                    id,
+                    payload,
+                });
                 return Ok(());
             }
             let Some(page) = self.leaves.next() else {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::version::{Version, unsound};
 use super::{Transaction, rows};
 use crate::content::Encoding;
-use crate::error::Error;
+use crate::error::{Error, check_limit};
 use crate::format::{HEADER_BYTES, RawHeader};
 use crate::validate::SchemaEntry;
 
@@ -47,18 +47,11 @@ impl Schema {
         for leaf in leaves {
             let node = version.node(leaf)?;
             for cell in 0..node.len() {
-                let cell = node.row(cell);
-                let cell = cell.ok_or_else(|| unsound(leaf, "a row extends past its page"))?;
-                bytes += cell.total;
-                if bytes > MAX_BYTES {
-                    return Err(Error::TooLarge {
-                        what: "a schema in bytes",
-                        len: bytes,
-                        max: MAX_BYTES,
-                    });
-                }
-                rows::gather(version, &node, &cell, &mut record)?;
-                let entry = SchemaEntry::decode(&record, cell.total, encoding);
+                let (_, payload) = rows::row(&node, leaf, cell)?;
+                bytes += payload.total;
+                check_limit("a schema in bytes", bytes, MAX_BYTES)?;
+                rows::gather(version, &node, &payload, &mut record)?;
+                let entry = SchemaEntry::decode(&record, payload.total, encoding);
                 schema
                     .entries
                     .push(entry.map_err(|why| unsound(leaf, why))?);

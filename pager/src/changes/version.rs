@@ -7,7 +7,6 @@ use super::schema::Schema;
 use crate::error::Error;
 use crate::format::table_page::{PageKind, TablePage};
 use crate::format::{MAX_DEPTH, RawHeader, u32_at};
-use crate::validate::Problem;
 
 pub(super) struct Version<'t> {
     state: &'t dyn State,
@@ -26,14 +25,7 @@ impl std::fmt::Debug for Version<'_> {
 
 /// Creates the error for a corrupt page.
 pub(super) fn unsound(page: u32, description: impl Into<String>) -> Error {
-    Error::Unsound {
-        path: "the database of a transaction".to_owned(),
-        problem: Box::new(Problem {
-            page,
-            description: description.into(),
-        }),
-        problems: 1,
-    }
+    Error::unsound("the database of a transaction".as_ref(), page, description)
 }
 
 impl<'t> Version<'t> {

@@ -1,6 +1,7 @@
 //! A block of the checksum file: the entries of 40 pages in one sector, with a checksum of its own.
 
 use super::PageChecksum;
+use crate::bytes::{self, Reader, put};
 
 /// Size of a block. Sector writes are atomic, so a block is never torn.
 pub(crate) const BLOCK_BYTES: usize = 512;
@@ -13,6 +14,12 @@ const KNOWN_AT: usize = 480;
 const ADOPTED_AT: usize = 488;
 const NUMBER_AT: usize = 496;
 const CHECKSUM_AT: usize = 508;
+
+/// Returns the block number and slot of a page.
+pub(crate) fn locate(page_no: u32) -> (u32, u32) {
+    let before = page_no.saturating_sub(1);
+    (before / BLOCK_PAGES, before % BLOCK_PAGES)
+}
 
 /// The identity of a block. It is part of the block's checksum, so that a misplaced block is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,22 +91,15 @@ impl Block {
 
     pub(crate) fn encode(&self, identity: Identity) -> [u8; BLOCK_BYTES] {
         let mut bytes = [0; BLOCK_BYTES];
-        let mut put = |at: usize, field: &[u8]| {
-            if let Some(place) = bytes.get_mut(at..at + field.len()) {
-                place.copy_from_slice(field);
-            }
-        };
         for (slot, (sum, index)) in self.checksums.iter().zip(&self.indexes).enumerate() {
-            put(slot * ENTRY_BYTES, &sum.to_le_bytes());
-            put(slot * ENTRY_BYTES + 4, &index.to_le_bytes());
+            put(&mut bytes, slot * ENTRY_BYTES, &sum.to_le_bytes());
+            put(&mut bytes, slot * ENTRY_BYTES + 4, &index.to_le_bytes());
         }
-        put(KNOWN_AT, &self.known.to_le_bytes());
-        put(ADOPTED_AT, &self.adopted.to_le_bytes());
-        put(NUMBER_AT, &identity.number.to_le_bytes());
-        let checksum = checksum(identity, &bytes).to_le_bytes();
-        if let Some(place) = bytes.get_mut(CHECKSUM_AT..) {
-            place.copy_from_slice(&checksum);
-        }
+        put(&mut bytes, KNOWN_AT, &self.known.to_le_bytes());
+        put(&mut bytes, ADOPTED_AT, &self.adopted.to_le_bytes());
+        put(&mut bytes, NUMBER_AT, &identity.number.to_le_bytes());
+        let checksum = checksum(identity, &bytes);
+        put(&mut bytes, CHECKSUM_AT, &checksum.to_le_bytes());
         bytes
     }
 
@@ -108,42 +108,26 @@ impl Block {
         if bytes.iter().all(|byte| *byte == 0) {
             return Some(Block::EMPTY);
         }
-        if u32_at(bytes, CHECKSUM_AT)? != checksum(identity, bytes) {
+        let at = |offset| bytes.get(offset..).map(Reader::new);
+        if at(CHECKSUM_AT)?.u32()? != checksum(identity, bytes) {
             return None;
         }
         let mut block = Block::EMPTY;
-        for (slot, (sum, index)) in block
-            .checksums
-            .iter_mut()
-            .zip(&mut block.indexes)
-            .enumerate()
-        {
-            *sum = u32_at(bytes, slot * ENTRY_BYTES)?;
-            *index = u64_at(bytes, slot * ENTRY_BYTES + 4)?;
+        let mut entries = Reader::new(bytes);
+        for (sum, index) in block.checksums.iter_mut().zip(&mut block.indexes) {
+            (*sum, *index) = (entries.u32()?, entries.u64()?);
         }
         let slots = (1 << BLOCK_PAGES) - 1;
-        block.known = u64_at(bytes, KNOWN_AT)? & slots;
-        block.adopted = u64_at(bytes, ADOPTED_AT)? & block.known;
+        block.known = at(KNOWN_AT)?.u64()? & slots;
+        block.adopted = at(ADOPTED_AT)?.u64()? & block.known;
         Some(block)
     }
 }
 
 /// Computes the checksum over the block's identity and all bytes before the checksum field.
-fn checksum(identity: Identity, bytes: &[u8; BLOCK_BYTES]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&identity.version.to_le_bytes());
-    hasher.update(&identity.page_size.to_le_bytes());
-    hasher.update(&identity.number.to_le_bytes());
-    hasher.update(bytes.get(..CHECKSUM_AT).unwrap_or_default());
-    hasher.finalize()
-}
-
-fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
-    Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
-}
-
-fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
-    Some(u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
+fn checksum(identity: Identity, block: &[u8; BLOCK_BYTES]) -> u32 {
+    let fields = [identity.version, identity.page_size, identity.number].map(u32::to_le_bytes);
+    bytes::checksum(&[fields.as_flattened(), &block[..CHECKSUM_AT]])
 }
 
 #[cfg(test)]

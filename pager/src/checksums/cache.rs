@@ -12,10 +12,10 @@ use ferrolite_wal::backend::BackendFile;
 
 use super::{
     BLOCK_BYTES, BLOCK_PAGES, Block, CHECKSUMS_VERSION, Header, Identity, PageChecksum, header,
-    read_header,
+    locate, read_header,
 };
 use crate::directory::Directory;
-use crate::error::Error;
+use crate::error::{Error, named};
 
 /// Maximum number of cached blocks per file.
 pub const MAX_BLOCKS: usize = 8192;
@@ -47,12 +47,6 @@ pub(crate) struct ChecksumFile {
     capacity: usize,
     max_blocks: usize,
     last_loaded: u32,
-}
-
-/// Returns the block number and slot of a page.
-fn locate(page_no: u32) -> (u32, u32) {
-    let before = page_no.saturating_sub(1);
-    (before / BLOCK_PAGES, before % BLOCK_PAGES)
 }
 
 /// Returns the file offset of block `number`. The header precedes block 0.
@@ -151,7 +145,7 @@ impl ChecksumFile {
         if self.in_file > keep {
             self.file
                 .set_len(position(keep))
-                .map_err(|e| self.named("truncate", &e))?;
+                .map_err(|e| named("truncate", &self.path, e))?;
             self.in_file = keep;
             self.unsynced = true;
         }
@@ -184,7 +178,7 @@ impl ChecksumFile {
                 }
                 let block = self.blocks.get(number).ok_or_else(|| {
                     let lost = io::Error::other("modified checksums are no longer in memory");
-                    self.named("write", &lost)
+                    named("write", &self.path, lost)
                 })?;
                 run.extend_from_slice(&block.encode(self.identity(*number)));
                 next += 1;
@@ -192,7 +186,7 @@ impl ChecksumFile {
             self.unsynced = true;
             self.file
                 .write_at(position(first.into()), &run)
-                .map_err(|e| self.named("write", &e))?;
+                .map_err(|e| named("write", &self.path, e))?;
             self.in_file = self.in_file.max(next.into());
             self.dirty = self.dirty.split_off(&next);
         }
@@ -229,7 +223,7 @@ impl ChecksumFile {
                 let mut bytes = [0; BLOCK_BYTES];
                 self.file
                     .read_at(position(number.into()), &mut bytes)
-                    .map_err(|e| self.named("read", &e))?;
+                    .map_err(|e| named("read", &self.path, e))?;
                 match Block::decode(self.identity(number), &bytes) {
                     Some(found) => block = found,
                     None => {
@@ -259,13 +253,6 @@ impl ChecksumFile {
         let dirty = &self.dirty;
         self.blocks.retain(|number, _| dirty.contains(number));
         Ok(())
-    }
-
-    fn named(&self, operation: &str, error: &io::Error) -> io::Error {
-        io::Error::new(
-            error.kind(),
-            format!("cannot {operation} {}: {error}", self.path.display()),
-        )
     }
 }
 

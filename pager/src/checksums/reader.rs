@@ -9,7 +9,7 @@ use ferrolite_wal::backend::BackendFile;
 use super::cache::position;
 use super::{
     BLOCK_BYTES, BLOCK_PAGES, Block, CHECKSUMS_SUFFIX, CHECKSUMS_VERSION, Header, Identity,
-    PageChecksum, read_header,
+    PageChecksum, locate, read_header,
 };
 use crate::directory::Directory;
 use crate::error::Error;
@@ -72,8 +72,7 @@ impl ChecksumReader {
 
     /// Returns the entry of a page. The inner error is the offset of the page's block, if that is corrupt.
     pub(crate) fn get(&mut self, page_no: u32) -> Result<Result<Option<PageChecksum>, u64>, Error> {
-        let before = page_no.saturating_sub(1);
-        let number = before / BLOCK_PAGES;
+        let (number, slot) = locate(page_no);
         if self.block.as_ref().is_none_or(|(read, _)| *read != number) {
             let block = self
                 .read(number)
@@ -81,7 +80,7 @@ impl ChecksumReader {
             self.block = Some((number, block));
         }
         Ok(match &self.block {
-            Some((_, Some(block))) => Ok(block.get(before % BLOCK_PAGES)),
+            Some((_, Some(block))) => Ok(block.get(slot)),
             _ => Err(position(number.into())),
         })
     }

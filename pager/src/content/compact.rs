@@ -25,9 +25,7 @@ impl Content<'_> {
     /// with the original error if reading or `write` fails.
     pub fn compact(&self, write: impl FnMut(u32, &[u8]) -> io::Result<()>) -> Result<(), Error> {
         if self.encoding() != Encoding::Utf8 {
-            return Err(Error::Refused {
-                reason: "only a database in UTF-8 can be compacted",
-            });
+            return Err(Error::refused("only a database in UTF-8 can be compacted"));
         }
         let header = self.header();
         let mut old_header = [0; DEFAULT_CACHE_SIZE.end];

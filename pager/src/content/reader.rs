@@ -1,12 +1,11 @@
 //! A b-tree cursor that reads records in key order.
 
-use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::encoding::Encoding;
-use crate::error::Error;
+use crate::error::{Error, check_limit};
 use crate::format::{Cell, Header, MAX_DEPTH, Payload, TreeKind, TreePage, u32_at};
-use crate::validate::{Opened, Problem, Source, header};
+use crate::validate::{Opened, Source, header};
 
 /// An SQLite database of any layout, open for reading.
 ///
@@ -80,14 +79,7 @@ impl<'s> Content<'s> {
     }
 
     pub(super) fn unsound(&self, page: u32, description: impl Into<String>) -> Error {
-        Error::Unsound {
-            path: self.source.path().display().to_string(),
-            problem: Box::new(Problem {
-                page,
-                description: description.into(),
-            }),
-            problems: 1,
-        }
+        Error::unsound(self.source.path(), page, description)
     }
 }
 
@@ -210,8 +202,7 @@ impl Tree<'_> {
     fn payload(&self) -> Option<(u32, &[u8], &Payload)> {
         let (visit, cell) = self.cell()?;
         let payload = cell.payload.as_ref()?;
-        let local: Range<usize> = payload.local.clone();
-        Some((visit.page, visit.bytes.get(local)?, payload))
+        Some((visit.page, visit.bytes.get(payload.local.clone())?, payload))
     }
 
     /// Returns the row id of the current record, in a rowid table.
@@ -277,14 +268,7 @@ impl Tree<'_> {
     /// # Errors
     /// See [`gather`](Self::gather).
     pub fn gather_into(&mut self, max: u64, record: &mut Vec<u8>) -> Result<(), Error> {
-        let len = self.record_bytes();
-        if len > max {
-            return Err(Error::TooLarge {
-                what: "a row in bytes",
-                len,
-                max,
-            });
-        }
+        check_limit("a row in bytes", self.record_bytes(), max)?;
         record.clear();
         // Do not reserve the declared length, so that memory use follows the bytes actually present.
         self.read_record(|part| {

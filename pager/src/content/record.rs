@@ -1,6 +1,6 @@
 //! Encoding and decoding of records (section 2.1).
 
-use crate::format::record::{columns, integer};
+use crate::format::record::{columns, integer, value_at};
 
 /// A value in a record.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -25,10 +25,7 @@ pub fn values(record: &[u8]) -> Result<Vec<Value<'_>>, &'static str> {
     let mut values = Vec::new();
     let mut missing = false;
     columns(record, record.len() as u64, |_, serial_type, place| {
-        let place = usize::try_from(place.start)
-            .ok()
-            .zip(usize::try_from(place.end).ok());
-        let bytes = place.and_then(|(begin, end)| record.get(begin..end));
+        let bytes = value_at(record, place);
         missing |= bytes.is_none();
         values.push(value(serial_type, bytes.unwrap_or_default()));
     })?;

@@ -11,6 +11,7 @@ use std::io::{Seek, SeekFrom, Write};
 
 use super::reader::Tree;
 use super::record::{Value, encode, put_varint};
+use crate::bytes::{copy_prefix, put};
 use crate::error::Error;
 use crate::format::{
     HEADER_BYTES, LOCK_BYTE, MAGIC, MIN_CELL_BYTES, TreeKind, is_page_size, local_bytes, page_type,
@@ -53,9 +54,7 @@ impl<W: Write + Seek> Builder<W> {
     /// Like [`new`](Self::new), for the page layout of a valid header: each page ends with `reserved` unused bytes.
     pub(super) fn with_reserved(out: W, page_size: u32, reserved: u8) -> Result<Self, Error> {
         if !is_page_size(page_size) {
-            return Err(Error::Refused {
-                reason: "invalid page size",
-            });
+            return Err(Error::refused("invalid page size"));
         }
         let usable = page_size as usize - usize::from(reserved);
         let mut builder = Self {
@@ -122,9 +121,7 @@ impl<W: Write + Seek> Builder<W> {
         }
         root.image(TreeKind::Table, last_child, HEADER_BYTES, &mut self.image);
         let header = header(self.page_size(), self.reserved, self.written, settings);
-        if let Some(place) = self.image.get_mut(..HEADER_BYTES) {
-            place.copy_from_slice(&header);
-        }
+        put(&mut self.image, 0, &header);
         let written = self.out.seek(SeekFrom::Start(0));
         let written = written.and_then(|_| self.write_image());
         written.and_then(|()| self.out.flush()).map_err(failed)?;
@@ -146,9 +143,9 @@ impl<W: Write + Seek> Builder<W> {
             self.next += 1;
         }
         let page = self.next;
-        self.next = page.checked_add(1).ok_or(Error::Refused {
-            reason: "a database cannot have more than 4294967294 pages",
-        })?;
+        self.next = page.checked_add(1).ok_or(Error::refused(
+            "a database cannot have more than 4294967294 pages",
+        ))?;
         Ok(page)
     }
 
@@ -262,29 +259,23 @@ impl Node {
     fn image(&self, kind: TreeKind, last_child: Option<u32>, header: usize, image: &mut [u8]) {
         image.fill(0);
         let content = image.len().saturating_sub(self.bytes.len());
-        let mut put = |at: usize, bytes: &[u8]| {
-            if let Some(place) = image.get_mut(at..at + bytes.len()) {
-                place.copy_from_slice(bytes);
-            }
-            at + bytes.len()
-        };
         let page_type = match (kind, last_child) {
             (TreeKind::Index, Some(_)) => page_type::INDEX_INTERIOR,
             (TreeKind::Table, Some(_)) => page_type::TABLE_INTERIOR,
             (TreeKind::Index, None) => page_type::INDEX_LEAF,
             (TreeKind::Table, None) => page_type::TABLE_LEAF,
         };
-        let mut at = put(header, &[page_type, 0, 0]);
-        at = put(at, &u16_of(self.cells.len()));
-        at = put(at, &u16_of(content));
-        at = put(at, &[0]);
+        let mut at = put(image, header, &[page_type, 0, 0]);
+        at = put(image, at, &u16_of(self.cells.len()));
+        at = put(image, at, &u16_of(content));
+        at = put(image, at, &[0]);
         if let Some(child) = last_child {
-            at = put(at, &child.to_be_bytes());
+            at = put(image, at, &child.to_be_bytes());
         }
         for (begin, _) in &self.cells {
-            at = put(at, &u16_of(content + begin));
+            at = put(image, at, &u16_of(content + begin));
         }
-        put(content, &self.bytes);
+        put(image, content, &self.bytes);
     }
 }
 
@@ -359,9 +350,9 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
                 put_varint(id.cast_unsigned(), &mut self.cell);
             }
             _ => {
-                return Err(Error::Refused {
-                    reason: "a table has row ids that grow, and an index none",
-                });
+                return Err(Error::refused(
+                    "a table has row ids that grow, and an index none",
+                ));
             }
         }
         self.row_id = row_id;
@@ -408,12 +399,8 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
     fn write_overflow(&mut self, number: u32, content: &[u8], next: u32) -> Result<(), Error> {
         let image = &mut self.builder.image;
         image.fill(0);
-        for (place, byte) in image.iter_mut().zip(content) {
-            *place = *byte;
-        }
-        if let Some(place) = image.first_chunk_mut() {
-            *place = next.to_be_bytes();
-        }
+        copy_prefix(content, image);
+        put(image, 0, &next.to_be_bytes());
         self.builder.write(number)
     }
 
@@ -462,10 +449,7 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
             self.levels.push(Level::default());
         }
         let fits = self.fits(level, cell.len());
-        let held_back = self
-            .levels
-            .get_mut(level)
-            .and_then(|it| it.held_back.take());
+        let held_back = self.take_held_back(level);
         let hold_back = held_back.is_none() && !fits;
         if let Some((last_child, between)) = held_back {
             let page = self.write_level(level, last_child)?;
@@ -479,6 +463,10 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
             }
         }
         Ok(())
+    }
+
+    fn take_held_back(&mut self, level: usize) -> Option<(Option<u32>, Vec<u8>)> {
+        self.levels.get_mut(level)?.held_back.take()
     }
 
     fn fits(&self, level: usize, cell: usize) -> bool {
@@ -506,14 +494,10 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         let mut child = None;
         let mut level = 0;
         loop {
-            let held_back = self
-                .levels
-                .get_mut(level)
-                .and_then(|it| it.held_back.take());
-            if let Some((before, cell)) = held_back {
+            if let Some((before, cell)) = self.take_held_back(level) {
                 // Split into two non-empty pages. The last cell of the full page becomes the separator.
-                let node = self.levels.get_mut(level).map(|it| &mut it.node);
-                if let Some((last_child, between)) = node.and_then(|node| node.pop(level == 0)) {
+                let full = self.levels.get_mut(level);
+                if let Some((last_child, between)) = full.and_then(|it| it.node.pop(level == 0)) {
                     let page = self.write_level(level, last_child)?;
                     self.add(level + 1, Some(page), &between)?;
                 }
@@ -541,7 +525,5 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
 }
 
 fn wrong_length() -> Error {
-    Error::Refused {
-        reason: "a record's length differs from its declared length",
-    }
+    Error::refused("a record's length differs from its declared length")
 }

@@ -62,6 +62,11 @@ pub(crate) fn columns(
     Ok(())
 }
 
+/// Returns the bytes of a value that [`columns`] has located, or `None` if `bytes` ends before the value does.
+pub(crate) fn value_at(bytes: &[u8], place: Range<u64>) -> Option<&[u8]> {
+    bytes.get(usize::try_from(place.start).ok()?..usize::try_from(place.end).ok()?)
+}
+
 /// Returns the size of a value, or `None` for the two reserved serial types.
 pub(crate) fn value_bytes(serial_type: u64) -> Option<u64> {
     Some(match serial_type {

@@ -1,6 +1,5 @@
 //! A lazy view of a table b-tree page, which decodes only the requested cells.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use super::page::header_offset;
@@ -25,18 +24,6 @@ pub(crate) struct TablePage {
     /// The usable size of the page.
     usable: usize,
     header: usize,
-}
-
-/// A row in a leaf.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Cell {
-    pub(crate) row_id: i64,
-    /// The size of the record.
-    pub(crate) total: u64,
-    /// The byte range of the part that is stored in the page.
-    pub(crate) local: Range<usize>,
-    /// The first overflow page, if any.
-    pub(crate) overflow: Option<u32>,
 }
 
 impl TablePage {
@@ -77,28 +64,23 @@ impl TablePage {
         u16_at(self.usable(), pointers + 2 * cell).map(usize::from)
     }
 
-    /// Decodes a cell of a leaf. Returns `None` if it extends past the page.
-    pub(crate) fn row(&self, cell: usize) -> Option<Cell> {
+    /// Returns the row id and the payload of a cell of a leaf, or `None` if it extends past the page.
+    pub(crate) fn row(&self, cell: usize) -> Option<(i64, Payload)> {
         let (total, at) = varint(self.usable(), self.cell_at(cell)?)?;
         let (row_id, begin) = varint(self.usable(), at)?;
         let payload = Payload::at(self.usable(), begin, total, TreeKind::Table)?;
-        Some(Cell {
-            row_id: row_id.cast_signed(),
-            total,
-            local: payload.local,
-            overflow: payload.overflow,
-        })
+        Some((row_id.cast_signed(), payload))
     }
 
-    /// Returns the local payload of a cell.
-    pub(crate) fn local(&self, cell: &Cell) -> &[u8] {
-        self.bytes.get(cell.local.clone()).unwrap_or_default()
+    /// Returns the part of a payload that is stored in this page.
+    pub(crate) fn local(&self, payload: &Payload) -> &[u8] {
+        self.bytes.get(payload.local.clone()).unwrap_or_default()
     }
 
     /// Returns the key of the first cell. A search for this key passes through the page.
     pub(crate) fn first_key(&self) -> Option<i64> {
         match self.kind() {
-            PageKind::Leaf if self.len() > 0 => self.row(0).map(|row| row.row_id),
+            PageKind::Leaf if self.len() > 0 => self.row(0).map(|(row_id, _)| row_id),
             PageKind::Interior if self.len() > 0 => self.key(0),
             _ => None,
         }

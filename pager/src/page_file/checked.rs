@@ -14,6 +14,7 @@ use ferrolite_wal::backend::{BackendFile, Layout};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::PageFile;
+use crate::bytes::copy_prefix;
 use crate::cache::CacheScope;
 use crate::checksums::{
     CHECKSUMS_SUFFIX, ChecksumFile, PageChecksum, UNKNOWN_INDEX, page_checksum,
@@ -57,11 +58,9 @@ impl Checked {
         name: &str,
         page_size: u32,
         mark: Option<Arc<CheckpointMark>>,
-    ) -> Result<(Arc<dyn BackendFile>, Checked, bool), Error> {
+    ) -> Result<(PageFile, bool), Error> {
         if !is_page_size(page_size) {
-            return Err(Error::Refused {
-                reason: "invalid SQLite page size",
-            });
+            return Err(Error::refused("invalid SQLite page size"));
         }
         let checksums_name = format!("{name}{CHECKSUMS_SUFFIX}");
         let existing = directory.open_as(name, Layout::Pages(page_size))?;
@@ -84,7 +83,8 @@ impl Checked {
             writing: Mutex::new(()),
             corrupt_pages: Mutex::default(),
         };
-        Ok((file, checked, is_new || existing.is_none()))
+        let file = PageFile::new(directory, name, file, Some(checked));
+        Ok((file, is_new || existing.is_none()))
     }
 
     pub(super) fn target(&self) -> u64 {
@@ -110,7 +110,7 @@ impl Checked {
         }
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut ChecksumFile) -> T) -> T {
+    pub(super) fn change<T>(&self, change: impl FnOnce(&mut ChecksumFile) -> T) -> T {
         change(&mut self.checksums.write())
     }
 
@@ -241,12 +241,7 @@ impl Checked {
             let skip = (pos + done as u64).saturating_sub(self.position(page_no));
             let skip = usize::try_from(skip).unwrap_or(page_bytes);
             let there = page.get(skip..read).unwrap_or_default();
-            let wanted = buf.get_mut(done..).unwrap_or_default();
-            let len = there.len().min(wanted.len());
-            if let (Some(to), Some(from)) = (wanted.get_mut(..len), there.get(..len)) {
-                to.copy_from_slice(from);
-            }
-            done += len;
+            done += copy_prefix(there, buf.get_mut(done..).unwrap_or_default());
             if read < page_bytes {
                 break;
             }
@@ -353,14 +348,6 @@ impl Checked {
         self.corrupt_pages.lock().is_empty() && self.change(|checksums| checksums.is_clean())
     }
 
-    pub(super) fn write_checksums(&self) -> io::Result<()> {
-        self.change(ChecksumFile::flush)
-    }
-
-    pub(super) fn resume_unsynced(&self) {
-        self.change(ChecksumFile::resume_unsynced);
-    }
-
     /// Writes the checksums, and returns their file if it needs a sync.
     pub(super) fn flush(&self) -> io::Result<Option<Arc<dyn BackendFile>>> {
         self.change(|checksums| checksums.flush().map(|()| checksums.take_unsynced()))
@@ -388,9 +375,9 @@ impl PageFile {
     }
 
     fn checked(&self) -> Result<&Checked, Error> {
-        self.checked.as_ref().ok_or(Error::Refused {
-            reason: "the file was opened without checksums",
-        })
+        self.checked
+            .as_ref()
+            .ok_or(Error::refused("the file was opened without checksums"))
     }
 
     /// Returns the number of whole pages in a checked file.
@@ -417,17 +404,13 @@ impl PageFile {
     /// is unchecked, and [`Error::Io`] if reading fails.
     pub fn read_page(&self, page_no: u32) -> Result<CheckedPage, Error> {
         let checked = self.checked()?;
-        let none = Error::Refused {
-            reason: "the database has no such page",
-        };
+        let none = Error::refused("the database has no such page");
         if page_no == 0 {
             return Err(none);
         }
         let mut bytes = vec![0; checked.page_size as usize];
-        let (read, sum) = match checked.read_page(self, page_no, &mut bytes) {
-            Ok(found) => found,
-            Err(e) => return Err(self.wrap_error("read", e)),
-        };
+        let found = checked.read_page(self, page_no, &mut bytes);
+        let (read, sum) = found.map_err(|e| self.wrap_error("read", e))?;
         if read < bytes.len() {
             return Err(none);
         }
@@ -506,9 +489,7 @@ impl PageFile {
         // Lock before the comparison, so that the repair cannot undo a concurrent checkpoint's write.
         let writing = checked.writing.lock();
         let Some(known) = self.page_checksum(page_no)? else {
-            return Err(Error::Refused {
-                reason: "the page has no recorded checksum",
-            });
+            return Err(Error::refused("the page has no recorded checksum"));
         };
         let is_it = |known: PageChecksum| {
             bytes.len() == checked.page_size as usize && page_checksum(page_no, bytes) == known.sum

@@ -3,9 +3,9 @@
 //! Every checksum covers the record's content and its position: the ordinal of its database and its page number. All
 //! integers are little-endian.
 
-use crate::bytes::{self, PREFIX_BYTES, Reader};
+use crate::bytes::{self, PREFIX_BYTES, Reader, checksum};
 use crate::checksums::UNKNOWN_INDEX;
-use crate::error::Error;
+use crate::error::{Error, check_version};
 use crate::format::is_page_size;
 use crate::naming;
 
@@ -49,9 +49,7 @@ impl StreamHeader {
         record.extend_from_slice(&self.databases.to_le_bytes());
         record.extend_from_slice(&self.total.to_le_bytes());
         record.extend_from_slice(&self.base.to_le_bytes());
-        let checksum = crc32fast::hash(&record);
-        record.extend_from_slice(&checksum.to_le_bytes());
-        record
+        bytes::with_checksum(record)
     }
 
     /// Decodes a header, and advances `reader` past it on success.
@@ -63,13 +61,7 @@ impl StreamHeader {
             return Err(cut_off());
         }
         let version = bytes::version(&mut fields, MAGIC).ok_or_else(|| refuse("not a snapshot"))?;
-        if version > STREAM_VERSION {
-            return Err(Error::NewerFormat {
-                path: "snapshot stream".to_owned(),
-                found: version,
-                supported: STREAM_VERSION,
-            });
-        }
+        check_version("snapshot stream".as_ref(), version, STREAM_VERSION)?;
         if version < BARE_VERSION {
             return Err(refuse("invalid format version"));
         }
@@ -184,12 +176,10 @@ impl Database {
         let mut fields = *reader;
         let database =
             Database::decode_fields(&mut fields, header.version, header.base).map_err(refuse)?;
-        let covered = reader
-            .take(reader.len() - fields.len())
-            .ok_or_else(|| refuse("a database record is truncated"))?;
-        let found = reader
-            .u32()
-            .ok_or_else(|| refuse("a database record is truncated"))?;
+        let cut_off = || refuse("a database record is truncated");
+        let len = reader.len() - fields.len();
+        let covered = reader.take(len).ok_or_else(cut_off)?;
+        let found = reader.u32().ok_or_else(cut_off)?;
         if found != checksum(&[&ordinal.to_le_bytes(), covered]) {
             return Err(refuse("the checksum of a database's record is wrong"));
         }
@@ -270,12 +260,4 @@ pub(super) fn total_bytes(databases: &[Database], version: u32, page_size: u32) 
             .checked_add(pages)?;
     }
     Some(total)
-}
-
-fn checksum(parts: &[&[u8]]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    for part in parts {
-        hasher.update(part);
-    }
-    hasher.finalize()
 }

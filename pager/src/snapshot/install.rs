@@ -28,7 +28,7 @@ use super::staging::{ChangedPages, PAGES_SUFFIX};
 use crate::bytes::{self, Reader};
 use crate::checksums::CHECKSUMS_SUFFIX;
 use crate::directory::Directory;
-use crate::error::Error;
+use crate::error::{Error, check_limit, check_version};
 use crate::format::is_page_size;
 use crate::naming::{self, FileNames};
 
@@ -74,15 +74,9 @@ impl Complete {
     }
 
     fn encode(&self) -> Result<Vec<u8>, Error> {
-        let too_large = || Error::TooLarge {
-            what: "snapshot metadata size in bytes",
-            len: self.meta.len() as u64,
-            max: MAX_META_BYTES as u64,
-        };
-        let meta_len = u32::try_from(self.meta.len()).map_err(|_| too_large())?;
-        if self.meta.len() > MAX_META_BYTES {
-            return Err(too_large());
-        }
+        let what = "snapshot metadata size in bytes";
+        check_limit(what, self.meta.len() as u64, MAX_META_BYTES as u64)?;
+        let meta_len = u32::try_from(self.meta.len()).unwrap_or(u32::MAX);
         // The sink accepts at most MAX_DATABASES.
         let count = u32::try_from(self.databases.len()).unwrap_or(u32::MAX);
         let mut bytes = bytes::prefix(MAGIC, VERSION);
@@ -95,9 +89,7 @@ impl Complete {
         for database in &self.databases {
             database.encode_fields(&mut bytes);
         }
-        let checksum = crc32fast::hash(&bytes);
-        bytes.extend_from_slice(&checksum.to_le_bytes());
-        Ok(bytes)
+        Ok(bytes::with_checksum(bytes))
     }
 
     fn decode(path: &Path, bytes: &[u8]) -> Result<Complete, Error> {
@@ -106,20 +98,9 @@ impl Complete {
         let mut reader = Reader::new(bytes);
         let version = bytes::version(&mut reader, MAGIC)
             .ok_or_else(|| damaged("its magic number is wrong"))?;
-        if version > VERSION {
-            let path = path.display().to_string();
-            return Err(Error::NewerFormat {
-                path,
-                found: version,
-                supported: VERSION,
-            });
-        }
-        let (covered, checksum) = bytes
-            .len()
-            .checked_sub(4)
-            .and_then(|len| bytes.split_at_checked(len))
-            .ok_or_else(cut_off)?;
-        if version < BARE_VERSION || Reader::new(checksum).u32() != Some(crc32fast::hash(covered)) {
+        check_version(path, version, VERSION)?;
+        let (covered, checksum) = bytes.split_last_chunk().ok_or_else(cut_off)?;
+        if version < BARE_VERSION || u32::from_le_bytes(*checksum) != crc32fast::hash(covered) {
             return Err(damaged("its checksum is wrong"));
         }
         let mut reader = Reader::new(covered);

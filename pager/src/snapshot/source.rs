@@ -9,7 +9,7 @@ use super::format::{
     Database, MAX_DATABASES, PageRecord, STREAM_VERSION, StreamHeader, total_bytes,
 };
 use crate::checksums::UNKNOWN_INDEX;
-use crate::error::Error;
+use crate::error::{Error, check_limit};
 use crate::format::is_page_size;
 use crate::naming;
 use crate::page_file::PageFile;
@@ -42,9 +42,6 @@ pub struct SnapshotSource {
     files: Option<Arc<dyn DatabaseFiles>>,
 }
 
-/// A database to send: its name, file, page count and the sorted ranges of pages to send.
-type Selected = (String, Option<Arc<PageFile>>, u32, Vec<RangeInclusive<u32>>);
-
 /// A database and its position in the stream.
 #[derive(Debug)]
 struct Part {
@@ -59,6 +56,35 @@ struct Part {
 }
 
 impl Part {
+    /// Selects the sorted `ranges` of a database with `pages` pages. The offsets are assigned later.
+    fn new(
+        name: String,
+        file: Option<Arc<PageFile>>,
+        pages: u32,
+        ranges: Vec<RangeInclusive<u32>>,
+    ) -> Part {
+        let mut records = 0;
+        let count = |range: RangeInclusive<u32>| {
+            let first = records;
+            // Ranges of one file do not overlap.
+            records += range.end() - range.start() + 1;
+            (first, range)
+        };
+        let ranges = ranges.into_iter().map(count).collect();
+        let database = Database {
+            name,
+            pages,
+            records,
+        };
+        Part {
+            database,
+            file,
+            ranges,
+            record_at: 0,
+            pages_at: 0,
+        }
+    }
+
     /// Returns the first page and the length of the run of consecutive pages that follows the first `before` sent
     /// pages.
     fn run_after(&self, before: u32) -> Option<(u32, u32)> {
@@ -86,7 +112,7 @@ impl SnapshotSource {
     ) -> Result<SnapshotSource, Error> {
         let parts = databases.into_iter().map(|(name, file, pages)| {
             let ranges = if pages == 0 { vec![] } else { vec![1..=pages] };
-            (name, Some(file), pages, ranges)
+            Part::new(name, Some(file), pages, ranges)
         });
         SnapshotSource::freeze(0, page_size, parts.collect())
     }
@@ -108,7 +134,7 @@ impl SnapshotSource {
         let mut parts = Vec::with_capacity(databases.len());
         for (name, file) in databases {
             let (pages, ranges) = changed_pages(&file, page_size, base)?;
-            parts.push((name, Some(file), pages, ranges));
+            parts.push(Part::new(name, Some(file), pages, ranges));
         }
         SnapshotSource::freeze(base, page_size, parts)
     }
@@ -130,7 +156,7 @@ impl SnapshotSource {
         for name in databases {
             if let Some(file) = files.open(&name)? {
                 let (pages, ranges) = changed_pages(&file, page_size, base)?;
-                parts.push((name, None, pages, ranges));
+                parts.push(Part::new(name, None, pages, ranges));
             }
         }
         Ok(SnapshotSource {
@@ -139,61 +165,32 @@ impl SnapshotSource {
         })
     }
 
-    fn freeze(base: u64, page_size: u32, parts: Vec<Selected>) -> Result<SnapshotSource, Error> {
+    fn freeze(
+        base: u64,
+        page_size: u32,
+        mut databases: Vec<Part>,
+    ) -> Result<SnapshotSource, Error> {
         if !is_page_size(page_size) {
-            return Err(Error::Refused {
-                reason: "invalid SQLite page size",
-            });
+            return Err(Error::refused("invalid SQLite page size"));
         }
-        let too_many = || Error::TooLarge {
-            what: "the number of databases in a snapshot",
-            len: parts.len() as u64,
-            max: u64::from(MAX_DATABASES),
-        };
-        let count = u32::try_from(parts.len()).map_err(|_| too_many())?;
-        if count > MAX_DATABASES {
-            return Err(too_many());
-        }
+        let what = "the number of databases in a snapshot";
+        check_limit(what, databases.len() as u64, MAX_DATABASES.into())?;
+        let list: Vec<_> = databases.iter().map(|part| part.database.clone()).collect();
         let mut names = HashSet::new();
-        for (name, ..) in &parts {
+        for Database { name, .. } in &list {
             naming::file_name(name)?;
             if !names.insert(name.as_str()) {
-                return Err(Error::Refused {
-                    reason: "two databases of a snapshot have the same name",
-                });
+                return Err(Error::refused(
+                    "two databases of a snapshot have the same name",
+                ));
             }
         }
-        let mut databases: Vec<Part> = Vec::with_capacity(parts.len());
-        for (name, file, pages, ranges) in parts {
-            let mut records = 0;
-            let count = |range: RangeInclusive<u32>| {
-                let first = records;
-                // Ranges of one file do not overlap.
-                records += range.end() - range.start() + 1;
-                (first, range)
-            };
-            let ranges = ranges.into_iter().map(count).collect();
-            let database = Database {
-                name,
-                pages,
-                records,
-            };
-            databases.push(Part {
-                database,
-                file,
-                ranges,
-                record_at: 0,
-                pages_at: 0,
-            });
-        }
-        let list: Vec<_> = databases.iter().map(|part| part.database.clone()).collect();
-        let total = total_bytes(&list, STREAM_VERSION, page_size).ok_or(Error::Refused {
-            reason: "the snapshot length overflows",
-        })?;
+        let total = total_bytes(&list, STREAM_VERSION, page_size)
+            .ok_or(Error::refused("the snapshot length overflows"))?;
         let header = StreamHeader {
             version: STREAM_VERSION,
             page_size,
-            databases: count,
+            databases: u32::try_from(list.len()).unwrap_or(MAX_DATABASES),
             total,
             base,
         };
@@ -380,9 +377,9 @@ fn changed_pages(
     base: u64,
 ) -> Result<(u32, Vec<RangeInclusive<u32>>), Error> {
     if file.page_size() != Some(page_size) {
-        return Err(Error::Refused {
-            reason: "a database of the snapshot has no checksums or a different page size",
-        });
+        return Err(Error::refused(
+            "a database of the snapshot has no checksums or a different page size",
+        ));
     }
     let pages = file.pages()?;
     let mut ranges = match base {

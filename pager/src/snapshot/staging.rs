@@ -17,7 +17,7 @@ use crate::checksums::{
     CHECKSUMS_SUFFIX, ChecksumFile, PageChecksum, UNKNOWN_INDEX, page_checksum,
 };
 use crate::directory::Directory;
-use crate::error::Error;
+use crate::error::{Error, check_version};
 use crate::page_file::PageFile;
 
 /// Magic number of a file of changed pages.
@@ -75,16 +75,10 @@ impl Incoming {
                 .map_err(|e| Error::io("write", &path, e))?;
         }
         Ok(Incoming {
-            ordinal,
-            pages: database.pages,
-            records: database.records,
-            done_records: 0,
-            last_page_no: 0,
             file,
             path,
-            writeback: Writeback::new(),
             checksums,
-            run: Vec::new(),
+            ..Incoming::discarding(directory, ordinal, database)
         })
     }
 
@@ -275,41 +269,23 @@ impl ChangedPages<'_> {
         let file = directory
             .open(&file_name)?
             .ok_or_else(|| Error::damaged(&path, "it is gone"))?;
-        let changed = ChangedPages {
+        let failed = |e| Error::io("read", &path, e);
+        let damaged = |reason| Err(Error::damaged(&path, reason));
+        if file.len().map_err(failed)? != position(database.records, page_size) {
+            return damaged("its length differs from the length written");
+        }
+        let mut prefix = [0; PREFIX_BYTES];
+        file.read_at(0, &mut prefix).map_err(failed)?;
+        let Some(version @ 1..) = bytes::version(&mut Reader::new(&prefix), MAGIC) else {
+            return damaged("its magic number is wrong");
+        };
+        check_version(&path, version, VERSION)?;
+        Ok(ChangedPages {
             file,
             path,
             page_size,
             database,
-        };
-        let len = changed.file.len().map_err(|e| changed.failed(e))?;
-        if len != position(database.records, page_size) {
-            return Err(changed.damaged("its length differs from the length written"));
-        }
-        let mut prefix = [0; PREFIX_BYTES];
-        changed
-            .file
-            .read_at(0, &mut prefix)
-            .map_err(|e| changed.failed(e))?;
-        match bytes::version(&mut Reader::new(&prefix), MAGIC) {
-            Some(VERSION) => {}
-            Some(found) if found > VERSION => {
-                return Err(Error::NewerFormat {
-                    path: changed.path.display().to_string(),
-                    found,
-                    supported: VERSION,
-                });
-            }
-            _ => return Err(changed.damaged("its magic number is wrong")),
-        }
-        Ok(changed)
-    }
-
-    fn failed(&self, error: io::Error) -> Error {
-        Error::io("read", &self.path, error)
-    }
-
-    fn damaged(&self, reason: &'static str) -> Error {
-        Error::damaged(&self.path, reason)
+        })
     }
 
     /// Passes each page to `visit` in order.
@@ -327,13 +303,13 @@ impl ChangedPages<'_> {
             run.resize(len, 0);
             self.file
                 .read_at(position(done, self.page_size), &mut run)
-                .map_err(|e| self.failed(e))?;
+                .map_err(|e| Error::io("read", &self.path, e))?;
             let mut reader = Reader::new(&run);
             for _ in 0..count {
                 let record = PageRecord::decode(&mut reader, STREAM_VERSION, self.page_size, 0, 0)
-                    .map_err(|reason| self.damaged(reason))?;
+                    .map_err(|reason| Error::damaged(&self.path, reason))?;
                 if record.page_no <= last || record.page_no > self.database.pages {
-                    return Err(self.damaged("a page is not in order"));
+                    return Err(Error::damaged(&self.path, "a page is not in order"));
                 }
                 last = record.page_no;
                 visit(record)?;

@@ -4,7 +4,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::{Arc, Weak};
 
 use super::{DatabaseState, computed_checksum, declared_pages, lock_page, share, state};
-use crate::checksums::{BLOCK_PAGES, page_checksum};
+use crate::checksums::{BLOCK_PAGES, locate, page_checksum};
 use crate::error::Error;
 use crate::page_file::PageFile;
 
@@ -139,8 +139,7 @@ impl StateTracker {
         page_no: u32,
         change: impl FnOnce(Option<u32>) -> Option<u32>,
     ) -> Result<(), Error> {
-        let before = page_no.saturating_sub(1);
-        let (number, slot) = (before / BLOCK_PAGES, before % BLOCK_PAGES);
+        let (number, slot) = locate(page_no);
         if self.totals.len() <= number as usize {
             self.totals.resize(number as usize + 1, 0);
         }

@@ -1,7 +1,7 @@
 //! Validation of the freelist (section 1.5): a chain of trunk pages, each of which lists unused leaf pages.
 
 use super::page_usage::PageUsage;
-use super::pointer_map::Pointer;
+use super::pointer_map::{self, Pointer};
 use crate::error::Error;
 use crate::format::u32_at;
 
@@ -15,7 +15,7 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
             return Ok(());
         }
         usage.free_pages += 1;
-        usage.expect_pointer(trunk, Pointer::Free)?;
+        pointer_map::expect(usage, trunk, Pointer::Free)?;
         usage.read(trunk, &mut bytes)?;
         let next = u32_at(&bytes, 0).unwrap_or_default();
         let leaves = u32_at(&bytes, 4).unwrap_or_default() as usize;
@@ -30,7 +30,7 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
             let leaf = u32_at(&bytes, 8 + leaf * 4).unwrap_or_default();
             if usage.claim(leaf, trunk, "free") {
                 usage.free_pages += 1;
-                usage.expect_pointer(leaf, Pointer::Free)?;
+                pointer_map::expect(usage, leaf, Pointer::Free)?;
             }
         }
         (from, trunk) = (trunk, next);

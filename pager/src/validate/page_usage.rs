@@ -1,6 +1,5 @@
 //! Page accounting during validation: which pages are in use, and which problems were found.
 
-use super::pointer_map;
 use super::source::Opened;
 use super::utf8::InvalidTexts;
 use super::{Problem, Report};
@@ -11,7 +10,7 @@ use crate::format::{Header, lock_byte_page};
 pub const MAX_PROBLEMS: usize = 100;
 
 pub(super) struct PageUsage<'a> {
-    source: &'a Opened<'a>,
+    source: Opened<'a>,
     pub header: Header,
     /// The number of pages in the database.
     pub pages: u32,
@@ -27,8 +26,13 @@ pub(super) struct PageUsage<'a> {
 }
 
 impl<'a> PageUsage<'a> {
-    pub(super) fn new(source: &'a Opened<'a>, header: Header, pages: u32) -> PageUsage<'a> {
-        PageUsage {
+    /// Starts with the header and the page count that `read_header` accepts.
+    pub(super) fn new(
+        source: Opened<'a>,
+        read_header: fn(&Opened<'_>) -> Result<(Header, u32), Error>,
+    ) -> Result<PageUsage<'a>, Error> {
+        let (header, pages) = read_header(&source)?;
+        Ok(PageUsage {
             source,
             header,
             pages,
@@ -39,7 +43,7 @@ impl<'a> PageUsage<'a> {
             overflow_pages: 0,
             free_pages: 0,
             texts: None,
-        }
+        })
     }
 
     /// Returns the usable size of a page.
@@ -125,15 +129,6 @@ impl<'a> PageUsage<'a> {
     /// Returns whether no problem was found so far.
     pub(super) fn is_sound(&self) -> bool {
         self.problems.is_empty()
-    }
-
-    /// Checks the pointer map entry of `page`, if there is a pointer map.
-    pub(super) fn expect_pointer(
-        &mut self,
-        page: u32,
-        pointer: pointer_map::Pointer,
-    ) -> Result<(), Error> {
-        pointer_map::expect(self, page, pointer)
     }
 
     pub(super) fn report(self) -> Report {

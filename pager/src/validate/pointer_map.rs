@@ -4,7 +4,7 @@
 use super::page_usage::PageUsage;
 use crate::auto_vacuum::pointer_map_pages;
 use crate::error::Error;
-use crate::format::{POINTER_MAP_ENTRY_BYTES, u32_at};
+use crate::format::POINTER_MAP_ENTRY_BYTES;
 
 /// A pointer map entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub(super) fn claim(usage: &mut PageUsage<'_>) {
     }
 }
 
-/// Checks the entry of `page`, which must be a valid page number.
+/// Checks the entry of `page`, which must be a valid page number, if there is a pointer map.
 pub(super) fn expect(usage: &mut PageUsage<'_>, page: u32, pointer: Pointer) -> Result<(), Error> {
     // Page 1 has no entry.
     let Some(after) = page
@@ -56,7 +56,9 @@ pub(super) fn expect(usage: &mut PageUsage<'_>, page: u32, pointer: Pointer) -> 
     else {
         return Ok(());
     };
-    let mut map = after - after % u32::try_from(stride(usage)).unwrap_or(u32::MAX) + 2;
+    // The distance between two pointer map pages.
+    let stride = usage.header.usable_bytes() / POINTER_MAP_ENTRY_BYTES + 1;
+    let mut map = after - after % stride + 2;
     if u64::from(map) == usage.lock_byte_page() {
         map += 1;
     }
@@ -65,26 +67,15 @@ pub(super) fn expect(usage: &mut PageUsage<'_>, page: u32, pointer: Pointer) -> 
         return Ok(());
     };
     let mut entry = [0; POINTER_MAP_ENTRY_BYTES as usize];
-    usage.read_at(
-        map,
-        u64::from(position * POINTER_MAP_ENTRY_BYTES),
-        &mut entry,
-    )?;
-    let found = (
-        entry.first().copied().unwrap_or_default(),
-        u32_at(&entry, 1).unwrap_or_default(),
-    );
-    if found != pointer.fields() {
-        let (kind, parent) = found;
+    let at = position * POINTER_MAP_ENTRY_BYTES;
+    usage.read_at(map, at.into(), &mut entry)?;
+    let [kind, parent @ ..] = entry;
+    let parent = u32::from_be_bytes(parent);
+    if (kind, parent) != pointer.fields() {
         usage.problem(
             map,
             format!("the pointer map has type {kind} and parent {parent} for page {page}, expected {pointer:?}"),
         );
     }
     Ok(())
-}
-
-/// Returns the distance between two pointer map pages.
-fn stride(usage: &PageUsage<'_>) -> u64 {
-    u64::from(usage.header.usable_bytes() / POINTER_MAP_ENTRY_BYTES) + 1
 }

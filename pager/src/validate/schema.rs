@@ -31,14 +31,33 @@ pub struct SchemaEntry {
 impl SchemaEntry {
     /// Decodes a row of `total` bytes, of which `row` may be only a prefix. As in SQLite, a blob is read as text.
     pub(crate) fn decode(row: &[u8], total: u64, encoding: Encoding) -> Result<Self, &'static str> {
-        let entry = read(row, total)?;
-        let text = |bytes: &[u8]| encoding.read_lossy(bytes).into_owned();
+        let mut values: [Option<(u64, &[u8])>; 5] = [None; 5];
+        let mut count = 0;
+        record::columns(row, total, |number, serial_type, place| {
+            count = number + 1;
+            if let Some(value) = values.get_mut(number) {
+                *value = record::value_at(row, place).map(|bytes| (serial_type, bytes));
+            }
+        })?;
+        if count != values.len() {
+            return Err("a row of the schema does not have five columns");
+        }
+        let [Some(kind), Some(name), Some(table), Some(root), sql] = values else {
+            return Err("a row of the schema has a name that is too long");
+        };
+        let root = match root {
+            (0, _) => 0,
+            (serial_type, bytes) => record::integer(serial_type, bytes)
+                .ok_or("a row of the schema has a root page that is not a number")?,
+        };
+        let text = |(_, bytes): (u64, &[u8])| encoding.read_lossy(bytes).into_owned();
         Ok(Self {
-            kind: text(entry.kind),
-            name: text(entry.name),
-            table: text(entry.table),
-            root: entry.root,
-            sql: entry.sql.map(text),
+            kind: text(kind),
+            name: text(name),
+            table: text(table),
+            root,
+            // NULL has type 0.
+            sql: sql.filter(|(serial_type, _)| *serial_type != 0).map(text),
         })
     }
 }
@@ -59,20 +78,20 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
     let encoding = Encoding::of(&usage.header);
     tree::walk(usage, 1, 1, Some(TreeKind::Table), &mut |usage, row| {
         let whole = tree::gather(usage, row, MAX_ROW_BYTES)?;
-        match read(&whole, row.payload.total) {
+        match SchemaEntry::decode(&whole, row.payload.total, encoding) {
             Ok(entry) if entry.root == 0 => {}
             // Each b-tree needs a page of its own, which bounds the memory for a valid schema.
             Ok(_) if roots.len() >= usage.pages as usize => {
                 usage.problem(row.page, "the schema names more trees than there are pages");
             }
             Ok(entry) => {
-                let is_index = encoding.read_lossy(entry.kind) == "index";
+                let is_index = entry.kind == "index";
                 let wants_texts = !is_index && usage.texts.is_some();
                 roots.push(Root {
                     page: u32::try_from(entry.root).unwrap_or_default(),
                     from: row.page,
                     kind: is_index.then_some(TreeKind::Index),
-                    table: wants_texts.then(|| encoding.read_lossy(entry.name).into_owned()),
+                    table: wants_texts.then_some(entry.name),
                 });
             }
             Err(description) => usage.problem(row.page, description),
@@ -120,51 +139,4 @@ pub(super) fn entries(usage: &mut PageUsage<'_>) -> Result<Vec<SchemaEntry>, Err
     // The walk does not visit the leaves in key order.
     entries.sort_by_key(|(row_id, _)| *row_id);
     Ok(entries.into_iter().map(|(_, entry)| entry).collect())
-}
-
-/// The values of a row.
-struct Entry<'a> {
-    kind: &'a [u8],
-    name: &'a [u8],
-    table: &'a [u8],
-    root: i64,
-    sql: Option<&'a [u8]>,
-}
-
-/// Decodes a row of `total` bytes, of which `row` may be only a prefix.
-fn read(row: &[u8], total: u64) -> Result<Entry<'_>, &'static str> {
-    let mut values: [Option<(u64, &[u8])>; 5] = [None; 5];
-    let mut count = 0;
-    record::columns(row, total, |number, serial_type, place| {
-        count = number + 1;
-        let place = usize::try_from(place.start)
-            .ok()
-            .zip(usize::try_from(place.end).ok());
-        let bytes = place.and_then(|(begin, end)| row.get(begin..end));
-        if let (Some(value), Some(bytes)) = (values.get_mut(number), bytes) {
-            *value = Some((serial_type, bytes));
-        }
-    })?;
-    if count != values.len() {
-        return Err("a row of the schema does not have five columns");
-    }
-    let [kind, name, table, root, sql] = values;
-    let (Some((_, kind)), Some((_, name)), Some((_, table)), Some((root_type, root))) =
-        (kind, name, table, root)
-    else {
-        return Err("a row of the schema has a name that is too long");
-    };
-    let root = match (root_type, record::integer(root_type, root)) {
-        (0, _) => 0,
-        (_, Some(root)) => root,
-        (_, None) => return Err("a row of the schema has a root page that is not a number"),
-    };
-    Ok(Entry {
-        kind,
-        name,
-        table,
-        root,
-        // NULL has type 0.
-        sql: sql.filter(|(kind, _)| *kind != 0).map(|(_, sql)| sql),
-    })
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ferrolite_wal::backend::BackendFile;
 
+use crate::bytes::copy_prefix;
 use crate::error::Error;
 use crate::page_file::PageFile;
 use crate::scratch::ScratchPath;
@@ -68,12 +69,16 @@ pub struct Opened<'a> {
 enum Bytes<'a> {
     File(Arc<dyn BackendFile>),
     PageFile(&'a PageFile),
-    Open(&'a dyn BackendFile),
     Pages(&'a dyn PageReader),
     Slice(&'a [u8]),
 }
 
-impl Opened<'_> {
+impl<'a> Opened<'a> {
+    fn new(bytes: Bytes<'a>, path: impl Into<PathBuf>) -> Self {
+        let path = path.into();
+        Self { bytes, path }
+    }
+
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
@@ -82,7 +87,6 @@ impl Opened<'_> {
         let result = match &self.bytes {
             Bytes::File(file) => file.len(),
             Bytes::PageFile(file) => file.len(),
-            Bytes::Open(file) => file.len(),
             Bytes::Pages(reader) => Ok(u64::from(reader.pages()) * u64::from(reader.page_size())),
             Bytes::Slice(bytes) => Ok(bytes.len() as u64),
         };
@@ -94,18 +98,10 @@ impl Opened<'_> {
         let result = match &self.bytes {
             Bytes::File(file) => file.read_at(position, buf),
             Bytes::PageFile(file) => file.read_at(position, buf),
-            Bytes::Open(file) => file.read_at(position, buf),
             Bytes::Pages(reader) => read_pages(*reader, position, buf),
             Bytes::Slice(bytes) => {
-                let rest = usize::try_from(position)
-                    .ok()
-                    .and_then(|position| bytes.get(position..));
-                let rest = rest.unwrap_or_default();
-                let len = rest.len().min(buf.len());
-                if let (Some(to), Some(from)) = (buf.get_mut(..len), rest.get(..len)) {
-                    to.copy_from_slice(from);
-                }
-                Ok(len)
+                let position = usize::try_from(position).unwrap_or(usize::MAX);
+                Ok(copy_prefix(bytes.get(position..).unwrap_or_default(), buf))
             }
         };
         result.map_err(|e| Error::io("read", &self.path, e))
@@ -135,10 +131,7 @@ impl OpenFile {
 
 impl sealed::Open for OpenFile {
     fn open(&self) -> Result<Opened<'_>, Error> {
-        Ok(Opened {
-            bytes: Bytes::Open(self.file.as_ref()),
-            path: self.path.clone(),
-        })
+        Ok(Opened::new(Bytes::File(Arc::clone(&self.file)), &self.path))
     }
 }
 
@@ -154,10 +147,7 @@ mod sealed {
 fn open_path(location: &ScratchPath) -> Result<Opened<'static>, Error> {
     let path = location.path();
     let file = File::open(path).map_err(|e| Error::io("open", path, e))?;
-    Ok(Opened {
-        bytes: Bytes::File(location.wrap(file)),
-        path: path.to_owned(),
-    })
+    Ok(Opened::new(Bytes::File(location.wrap(file)), path))
 }
 
 impl sealed::Open for ScratchPath {
@@ -180,10 +170,7 @@ impl sealed::Open for PathBuf {
 
 impl sealed::Open for PageFile {
     fn open(&self) -> Result<Opened<'_>, Error> {
-        Ok(Opened {
-            bytes: Bytes::PageFile(self),
-            path: self.path().to_path_buf(),
-        })
+        Ok(Opened::new(Bytes::PageFile(self), self.path()))
     }
 }
 
@@ -195,18 +182,12 @@ impl sealed::Open for Arc<PageFile> {
 
 impl sealed::Open for dyn PageReader + '_ {
     fn open(&self) -> Result<Opened<'_>, Error> {
-        Ok(Opened {
-            bytes: Bytes::Pages(self),
-            path: PathBuf::from("the database"),
-        })
+        Ok(Opened::new(Bytes::Pages(self), "the database"))
     }
 }
 
 impl sealed::Open for [u8] {
     fn open(&self) -> Result<Opened<'_>, Error> {
-        Ok(Opened {
-            bytes: Bytes::Slice(self),
-            path: PathBuf::from("(bytes)"),
-        })
+        Ok(Opened::new(Bytes::Slice(self), "(bytes)"))
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::page_usage::PageUsage;
-use super::pointer_map::Pointer;
+use super::pointer_map::{self, Pointer};
 use crate::error::Error;
 use crate::format::{MAX_DEPTH, Payload, TreeKind, TreePage, record, u32_at};
 
@@ -43,7 +43,7 @@ pub(super) fn walk(
         return Ok(());
     }
     usage.trees += 1;
-    usage.expect_pointer(root, Pointer::Root)?;
+    pointer_map::expect(usage, root, Pointer::Root)?;
     let mut kind = expected;
     let mut leaf_depth = None;
     let mut bytes = Vec::new();
@@ -137,7 +137,7 @@ fn descend(
     at_most: Option<i64>,
 ) -> Result<(), Error> {
     if usage.claim(child, visit.page, "part of a b-tree") {
-        usage.expect_pointer(child, Pointer::Tree(visit.page))?;
+        pointer_map::expect(usage, child, Pointer::Tree(visit.page))?;
         pending.push(PendingPage {
             page: child,
             depth: visit.depth + 1,
@@ -160,7 +160,7 @@ fn overflow(usage: &mut PageUsage<'_>, page: u32, payload: &Payload) -> Result<b
             return Ok(false);
         }
         usage.overflow_pages += 1;
-        usage.expect_pointer(next, pointer)?;
+        pointer_map::expect(usage, next, pointer)?;
         let mut link = [0; 4];
         usage.read_at(next, 0, &mut link)?;
         (from, next) = (next, u32::from_be_bytes(link));
