@@ -4,8 +4,6 @@
 //! A [`ChainCheck`] finds objects that contradict each other. Objects of format 1 have no links; their terms and overlapping entries
 //! are compared.
 
-use std::fmt;
-
 use bytes::{Buf, BufMut};
 use sha2::{Digest, Sha256};
 
@@ -45,7 +43,11 @@ pub struct LogObject {
 }
 
 /// Two objects that cannot belong to the same history.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the backup mixes two histories from log index {index} on: {} and {} were written by different copies of the cluster",
+    objects[0], objects[1]
+)]
 #[non_exhaustive]
 pub struct Conflict {
     /// The first log index at which combining them gives a state that never existed.
@@ -215,19 +217,6 @@ impl ChainCheck {
         earliest
     }
 }
-
-impl fmt::Display for Conflict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [one, other] = self.objects;
-        write!(
-            f,
-            "the backup mixes two histories from log index {} on: {one} and {other} were written by different copies of the cluster",
-            self.index
-        )
-    }
-}
-
-impl std::error::Error for Conflict {}
 
 #[cfg(test)]
 mod tests {

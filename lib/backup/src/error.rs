@@ -111,6 +111,21 @@ impl Error {
         }
     }
 
+    pub(crate) fn missing(name: &str) -> Self {
+        let name = name.to_owned();
+        Self::Missing { name }
+    }
+
+    pub(crate) fn damaged(name: impl ToString, why: &'static str) -> Self {
+        let name = name.to_string();
+        Self::Damaged { name, why }
+    }
+
+    pub(crate) fn unfit(name: impl ToString, why: &'static str) -> Self {
+        let name = name.to_string();
+        Self::Unfit { name, why }
+    }
+
     pub(crate) fn setting(field: impl Into<String>, why: impl Into<String>) -> Self {
         Self::Setting {
             field: field.into(),

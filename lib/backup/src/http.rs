@@ -141,10 +141,8 @@ impl Connections {
     /// # Errors
     /// Returns the reason, without the server's name, if the connection fails or times out before the status arrives.
     pub async fn status(&self, host: &str, request: Request<Body>) -> Result<StatusCode, String> {
-        match self.transmit(host, request, None).await {
-            Ok(response) => Ok(response.status),
-            Err(fault) => Err(fault.to_string()),
-        }
+        let response = self.transmit(host, request, None).await;
+        Ok(response.map_err(|fault| fault.to_string())?.status)
     }
 
     /// [`Self::exchange`] with a typed error.

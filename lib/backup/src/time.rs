@@ -56,7 +56,7 @@ impl Time {
 
     /// Formats the time for object names: `20261217T140305.123456Z`.
     pub(crate) fn compact(self) -> String {
-        format!("{}.{:06}Z", self.seconds(), self.0 % SECOND)
+        format!("{}.{:06}Z", self.seconds("", "T", ""), self.0 % SECOND)
     }
 
     /// Parses the output of [`compact`](Self::compact).
@@ -73,23 +73,12 @@ impl Time {
         (time.compact() == text).then_some(time)
     }
 
-    /// Formats the time in whole seconds: `20261217T140305`.
-    pub(crate) fn seconds(self) -> String {
-        let (year, month, day, hour, minute, second) = self.calendar();
-        format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}")
-    }
-
-    /// Returns the year, month, day, hour, minute and second in UTC.
-    fn calendar(self) -> (i16, i8, i8, i8, i8, i8) {
+    /// Formats the time in UTC and whole seconds, with these separators within the date, after it and within the time of day.
+    fn seconds(self, dash: &str, space: &str, colon: &str) -> String {
         let t = EPOCH.saturating_add(Duration::from_micros(self.0));
-        (
-            t.year(),
-            t.month(),
-            t.day(),
-            t.hour(),
-            t.minute(),
-            t.second(),
-        )
+        let date = format!("{:04}{dash}{:02}{dash}{:02}", t.year(), t.month(), t.day());
+        let (hour, minute, second) = (t.hour(), t.minute(), t.second());
+        format!("{date}{space}{hour:02}{colon}{minute:02}{colon}{second:02}")
     }
 }
 
@@ -104,12 +93,9 @@ impl From<SystemTime> for Time {
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (year, month, day, hour, minute, second) = self.calendar();
         let fraction = format!(".{:06}", self.0 % SECOND);
         let fraction = fraction.trim_end_matches('0').trim_end_matches('.');
-        let text =
-            format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{fraction}Z");
-        f.pad(&text)
+        f.pad(&format!("{}{fraction}Z", self.seconds("-", " ", ":")))
     }
 }
 
@@ -137,24 +123,13 @@ fn read(text: &str) -> Option<Time> {
     };
     let mut parts = clock.trim_end().splitn(3, ':');
     let (hour, minute) = (number(parts.next()?, 2)?, number(parts.next()?, 2)?);
-    let (second, fraction) = match parts.next() {
-        None => ("00", None),
-        Some(second) => match second.split_once('.') {
-            None => (second, None),
-            Some((second, fraction)) => (second, Some(fraction)),
-        },
-    };
-    let micros = match fraction {
-        None => 0,
-        // Truncate to microseconds.
-        Some(digits)
-            if digits.bytes().all(|digit| digit.is_ascii_digit()) && !digits.is_empty() =>
-        {
-            let digits = digits.get(..6).unwrap_or(digits);
-            format!("{digits:0<6}").parse().ok()?
-        }
-        Some(_) => return None,
-    };
+    let second = parts.next().unwrap_or("00");
+    let (second, fraction) = second.split_once('.').unwrap_or((second, "0"));
+    if fraction.is_empty() || !fraction.bytes().all(|digit| digit.is_ascii_digit()) {
+        return None;
+    }
+    // Truncate to microseconds.
+    let micros: u64 = format!("{fraction:0<6.6}").parse().ok()?;
     let seconds = seconds(hour, minute, number(second, 2)?)?;
     let local = days * DAY + seconds * SECOND + micros;
     let ahead = offset.starts_with('+');

@@ -110,10 +110,7 @@ impl Inner {
         let limit = MAX_OBJECT_BYTES as u64 + 1;
         file.take(limit).read_to_end(&mut bytes).map_err(failed)?;
         if bytes.len() > MAX_OBJECT_BYTES {
-            return Err(Error::Damaged {
-                name: name.to_owned(),
-                why: "it exceeds the maximum object size",
-            });
+            return Err(Error::damaged(name, "it exceeds the maximum object size"));
         }
         Ok(bytes.into())
     }
@@ -178,10 +175,10 @@ impl Inner {
         let is_name =
             |part: &str| !part.is_empty() && !part.starts_with('.') && part.bytes().all(is_plain);
         if !name.split('/').all(is_name) {
-            return Err(Error::Unfit {
-                name: name.to_owned(),
-                why: "invalid object name for a backup directory",
-            });
+            return Err(Error::unfit(
+                name,
+                "invalid object name for a backup directory",
+            ));
         }
         Ok(name
             .split('/')
@@ -191,9 +188,7 @@ impl Inner {
     fn failed(&self, name: &str, error: &io::Error) -> Error {
         let (place, why) = (self.root.display().to_string(), error.to_string());
         match error.kind() {
-            ErrorKind::NotFound => Error::Missing {
-                name: name.to_owned(),
-            },
+            ErrorKind::NotFound => Error::missing(name),
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Error::Full { place, why },
             ErrorKind::PermissionDenied
             | ErrorKind::ReadOnlyFilesystem

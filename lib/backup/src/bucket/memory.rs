@@ -174,9 +174,7 @@ impl Bucket for Memory {
 
     fn get<'a>(&'a self, name: &'a str) -> BucketFuture<'a, Bytes> {
         Box::pin(self.answer(move |state| {
-            let missing = || Error::Missing {
-                name: name.to_owned(),
-            };
+            let missing = || Error::missing(name);
             state.objects.get(name).cloned().ok_or_else(missing)
         }))
     }

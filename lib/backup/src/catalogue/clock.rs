@@ -51,10 +51,7 @@ fn floor(log: &[LogRange], time: Time) -> RestorePoint {
     let groups =
         groups.filter_map(|it| Some((it.first()?.last, it.first()?.until, it.last()?.until)));
     let mut groups = groups.peekable();
-    let mut floor = RestorePoint {
-        index: 0,
-        time: Time::default(),
-    };
+    let mut floor = RestorePoint::new(0, Time::default());
     let mut current = floor;
     // The sizes of steps that have not been undone.
     let (mut ahead, mut behind) = (None::<Duration>, None::<Duration>);
@@ -69,31 +66,16 @@ fn floor(log: &[LogRange], time: Time) -> RestorePoint {
             {
                 ahead = Some(size);
             }
-            current = RestorePoint {
-                index,
-                time: latest,
-            };
+            current = RestorePoint::new(index, latest);
             continue;
         }
         let (step, from, ran_on) = if has_two_times {
             let next = groups.peek().map_or(earliest, |(_, next, _)| *next);
-            (
-                RestorePoint {
-                    index,
-                    time: earliest,
-                },
-                latest,
-                gap(next, earliest),
-            )
+            let step = RestorePoint::new(index, earliest);
+            (step, latest, gap(next, earliest))
         } else {
-            (
-                RestorePoint {
-                    time: Time::default(),
-                    ..current
-                },
-                current.time,
-                UNOBSERVED_RUN_TIME,
-            )
+            let step = RestorePoint::new(current.index, Time::default());
+            (step, current.time, UNOBSERVED_RUN_TIME)
         };
         let size = gap(from, earliest);
         let is_undone = ahead.take().is_some_and(|it| size <= it + CLOCK_TOLERANCE);
@@ -101,10 +83,7 @@ fn floor(log: &[LogRange], time: Time) -> RestorePoint {
         if (is_undone && time >= earliest) || gap(time, from) > ran_on {
             floor = step;
         }
-        current = RestorePoint {
-            index,
-            time: earliest,
-        };
+        current = RestorePoint::new(index, earliest);
     }
     floor
 }

@@ -23,11 +23,9 @@ pub(super) struct Found {
 }
 
 impl Log {
-    pub(super) fn new(log_ranges: Vec<(LogRange, u64)>) -> Self {
-        let found = log_ranges.into_iter();
-        let found = found.map(|(range, bytes)| Found { range, bytes });
+    pub(super) fn new(all: Vec<Found>) -> Self {
         let mut log = Self {
-            all: found.collect(),
+            all,
             ..Self::default()
         };
         log.connect();
@@ -78,10 +76,7 @@ impl Log {
     pub(super) fn holes(&self) -> impl Iterator<Item = Defect> {
         self.holes.iter().filter_map(|hole| {
             let before = self.cover().get(hole - 1)?.range;
-            let after = RestorePoint {
-                index: before.last,
-                time: before.until,
-            };
+            let after = RestorePoint::new(before.last, before.until);
             let next = self.cover().get(*hole)?.range.first;
             Some(Defect::Hole { after, next })
         })

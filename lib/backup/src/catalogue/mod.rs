@@ -33,7 +33,7 @@ pub use plan::{Plan, PlanError, Target, Until};
 use crate::bucket::{Bucket, MAX_OBJECT_BYTES, Object, each_after};
 use crate::name::{Cluster, End, LogRange, MAX_ENTRIES, Name, Part, Snapshot};
 use crate::{Error, History, Time};
-use log::Log;
+use log::{Found, Log};
 use snapshots::Snapshots;
 
 /// The backups in a bucket.
@@ -59,6 +59,12 @@ pub struct RestorePoint {
     pub index: u64,
     /// The commit time of the entry.
     pub time: Time,
+}
+
+impl RestorePoint {
+    fn new(index: u64, time: Time) -> Self {
+        Self { index, time }
+    }
 }
 
 /// A range of restore points in which every entry can be restored.
@@ -207,7 +213,7 @@ impl Catalogue {
 }
 
 /// The log objects with their lengths, and the snapshots.
-type Listed = (Vec<(LogRange, u64)>, Snapshots);
+type Listed = (Vec<Found>, Snapshots);
 
 /// Builds a catalogue while a listing arrives. It keeps only parsed names, because there may be many and the strings
 /// are several times larger.
@@ -220,9 +226,10 @@ struct CatalogueBuilder {
 impl CatalogueBuilder {
     fn add(&mut self, object: &Object) {
         let (history, name) = History::split(&object.name);
+        let bytes = object.bytes;
         let name = match name.parse::<Name>() {
             // Ignore files that a crash left empty, and oversized ones.
-            Ok(name) if (1..=MAX_OBJECT_BYTES as u64).contains(&object.bytes) => name,
+            Ok(name) if (1..=MAX_OBJECT_BYTES as u64).contains(&bytes) => name,
             Ok(_) => return,
             Err(_) => {
                 self.unknown_objects += 1;
@@ -231,8 +238,8 @@ impl CatalogueBuilder {
         };
         let (log, snapshots) = self.archives.entry((name.cluster(), history)).or_default();
         match name {
-            Name::Log(range) => log.push((range, object.bytes)),
-            Name::Part(part) => snapshots.add_part(part, object.bytes),
+            Name::Log(range) => log.push(Found { range, bytes }),
+            Name::Part(part) => snapshots.add_part(part, bytes),
             Name::End(end) => snapshots.add_end(end),
         }
     }
@@ -293,8 +300,7 @@ impl Archive {
         let snapshots = self.snapshots.all();
         let ended = snapshots.filter(|snapshot| self.snapshots.has_end(snapshot));
         let snapshots = ended.flat_map(|snapshot| self.snapshots.names(snapshot));
-        let log = self.log.all().iter().map(|found| Name::Log(found.range));
-        snapshots.chain(log)
+        snapshots.chain(self.log_ranges().map(Name::Log))
     }
 
     /// Returns the size of an object. Returns `None` for a missing object and for an end object, whose size is not
@@ -381,10 +387,9 @@ impl Archive {
                 let index = found.end.snapshot.index;
                 let to = match self.log.after(index).last() {
                     None => RestorePoint { index, ..from },
-                    Some(last) => RestorePoint {
-                        index: last.range.last,
-                        time: last.range.until.max(from.time),
-                    },
+                    Some(last) => {
+                        RestorePoint::new(last.range.last, last.range.until.max(from.time))
+                    }
                 };
                 let snapshot = found.end.snapshot;
                 (from.index <= to.index).then_some(Basis { snapshot, from, to })

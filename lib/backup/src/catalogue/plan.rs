@@ -1,7 +1,5 @@
 //! Restore planning for point-in-time recovery.
 
-use std::fmt;
-
 use super::log::Found;
 use super::{Archive, Basis, RestorePoint, Span};
 use crate::name::{End, LogRange};
@@ -56,15 +54,19 @@ pub struct Plan {
 }
 
 /// Why a target cannot be restored, with the nearest restore points.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
     /// There is no complete snapshot with the log that it needs.
+    #[error("the backup has no complete snapshot to restore from")]
     Nothing,
     /// The target precedes this first restore point.
+    #[error("the backup begins later, at {0}")]
     TooEarly(RestorePoint),
     /// The target index is after this last restore point.
+    #[error("the backup ends earlier, at {0}")]
     TooLate(RestorePoint),
     /// The target falls into a gap.
+    #[error("the changes after {after} are missing{}", before.map(|it| format!("; the next restorable time is {it}")).unwrap_or_default())]
     Missing {
         /// The last restore point before the gap.
         after: RestorePoint,
@@ -180,27 +182,6 @@ impl Archive {
             },
             (None, Some(first)) => PlanError::TooEarly(first.from),
             (None, None) => PlanError::Nothing,
-        }
-    }
-}
-
-impl std::error::Error for PlanError {}
-
-impl fmt::Display for PlanError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Nothing => f.write_str("the backup has no complete snapshot to restore from"),
-            Self::TooEarly(first) => write!(f, "the backup begins later, at {first}"),
-            Self::TooLate(last) => write!(f, "the backup ends earlier, at {last}"),
-            Self::Missing { after, before } => {
-                write!(f, "the changes after {after} are missing")?;
-                match before {
-                    Some(before) => {
-                        write!(f, "; the next restorable time is {before}")
-                    }
-                    None => Ok(()),
-                }
-            }
         }
     }
 }

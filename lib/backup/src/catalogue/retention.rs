@@ -53,7 +53,7 @@ impl Archive {
         let mut names = self.snapshots_except(&needed);
         // Without an anchor, any part of the log may still be needed.
         if let (Some(_), Some(first)) = (anchor, kept.iter().map(|kept| kept.index).min()) {
-            let log = self.log.all().iter().map(|found| found.range);
+            let log = self.log_ranges();
             names.extend(log.filter(|range| range.last <= first).map(Name::Log));
         }
         names
@@ -64,8 +64,7 @@ impl Archive {
     #[must_use]
     pub fn everything(&self) -> Vec<Name> {
         let mut names = self.snapshots_except(&BTreeSet::new());
-        let log = self.log.all().iter().map(|found| found.range);
-        names.extend(log.map(Name::Log));
+        names.extend(self.log_ranges().map(Name::Log));
         names
     }
 

@@ -99,10 +99,7 @@ impl Snapshots {
             }
             let mut complete = Complete {
                 end,
-                newest: RestorePoint {
-                    index: end.newest,
-                    time: end.time,
-                },
+                newest: RestorePoint::new(end.newest, end.time),
                 bytes: objects
                     .parts
                     .range(..end.parts)
@@ -115,10 +112,10 @@ impl Snapshots {
                 let Some(below) = self.below(snapshot) else {
                     continue;
                 };
-                complete.newest = RestorePoint {
-                    index: complete.newest.index.max(below.newest.index),
-                    time: complete.newest.time.max(below.newest.time),
-                };
+                complete.newest = RestorePoint::new(
+                    complete.newest.index.max(below.newest.index),
+                    complete.newest.time.max(below.newest.time),
+                );
                 complete.bytes += below.bytes;
                 complete.changes = below.changes + 1;
                 complete.parent = Some(below.end.snapshot);

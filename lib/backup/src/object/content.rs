@@ -1,6 +1,6 @@
 //! Encoding of object contents: log entries and snapshot summaries.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use super::writer::Writer;
 use crate::name::LogRange;
@@ -49,26 +49,26 @@ pub(super) fn write_origin(writer: &mut Writer<'_>, origin: Origin) -> Result<()
 }
 
 pub(super) fn read_log(name: &LogRange, has_origin: bool, content: &Bytes) -> Option<LogObject> {
-    let mut rest = Cursor(content.clone());
+    let mut rest = content.clone();
     let before = name.first.checked_sub(1)?;
     let (follows, writer) = match has_origin {
-        true => (Link::decode(&mut rest.0)?, rest.number()?),
+        true => (Link::decode(&mut rest)?, rest.try_get_u64_le().ok()?),
         false => (Link::start(before, 0), 0),
     };
     let mut entries = Vec::new();
     for index in name.first..=name.last {
         entries.push(Entry {
             index,
-            term: rest.number()?,
-            time: Time::from_micros(rest.number()?),
-            kind: *rest.take(1)?.first()?,
-            payload: rest.bytes()?,
+            term: rest.try_get_u64_le().ok()?,
+            time: Time::from_micros(rest.try_get_u64_le().ok()?),
+            kind: rest.try_get_u8().ok()?,
+            payload: read_bytes(&mut rest)?,
         });
     }
     let until = entries.iter().map(|entry| entry.time).max();
     let matches_name = follows.index == before && until == Some(name.until);
     let origin = Origin { follows, writer };
-    (rest.0.is_empty() && matches_name).then_some(LogObject { origin, entries })
+    (rest.is_empty() && matches_name).then_some(LogObject { origin, entries })
 }
 
 pub(super) fn write_summary(writer: &mut Writer<'_>, summary: &Summary) -> Result<(), Error> {
@@ -83,19 +83,19 @@ pub(super) fn write_summary(writer: &mut Writer<'_>, summary: &Summary) -> Resul
 }
 
 pub(super) fn read_summary(content: &Bytes) -> Option<Summary> {
-    let mut rest = Cursor(content.clone());
+    let mut rest = content.clone();
     let mut summary = Summary {
-        term: rest.number()?,
-        bytes: rest.number()?,
+        term: rest.try_get_u64_le().ok()?,
+        bytes: rest.try_get_u64_le().ok()?,
         ..Summary::default()
     };
     // The count is untrusted, so don't preallocate.
-    for _ in 0..rest.number()? {
-        let name = String::from_utf8(rest.bytes()?.to_vec()).ok()?;
-        summary.databases.push((name, rest.number()?));
+    for _ in 0..rest.try_get_u64_le().ok()? {
+        let name = String::from_utf8(read_bytes(&mut rest)?.to_vec()).ok()?;
+        summary.databases.push((name, rest.try_get_u64_le().ok()?));
     }
-    summary.more = rest.bytes()?;
-    rest.0.is_empty().then_some(summary)
+    summary.more = read_bytes(&mut rest)?;
+    rest.is_empty().then_some(summary)
 }
 
 fn write_bytes(writer: &mut Writer<'_>, bytes: &[u8]) -> Result<(), Error> {
@@ -105,22 +105,7 @@ fn write_bytes(writer: &mut Writer<'_>, bytes: &[u8]) -> Result<(), Error> {
     writer.write(bytes)
 }
 
-/// The unread bytes of an object's content.
-struct Cursor(Bytes);
-
-impl Cursor {
-    fn take(&mut self, length: usize) -> Option<Bytes> {
-        (length <= self.0.len()).then(|| self.0.split_to(length))
-    }
-
-    fn number(&mut self) -> Option<u64> {
-        let bytes = self.take(8)?;
-        bytes.first_chunk().copied().map(u64::from_le_bytes)
-    }
-
-    fn bytes(&mut self) -> Option<Bytes> {
-        let length = self.take(4)?;
-        let length = u32::from_le_bytes(*length.first_chunk()?);
-        self.take(usize::try_from(length).ok()?)
-    }
+fn read_bytes(rest: &mut Bytes) -> Option<Bytes> {
+    let length = usize::try_from(rest.try_get_u32_le().ok()?).ok()?;
+    (length <= rest.len()).then(|| rest.split_to(length))
 }

@@ -52,10 +52,7 @@ pub(crate) fn read<'a>(
     object: &'a [u8],
 ) -> Result<(u32, &'a [u8], &'a [u8]), Error> {
     let name = name.to_string();
-    let damaged = |why| Error::Damaged {
-        name: name.clone(),
-        why,
-    };
+    let damaged = |why| Error::damaged(&name, why);
     let prefix = object.first_chunk::<16>();
     let prefix = prefix.ok_or_else(|| damaged("it is truncated"))?;
     let (fields, sum) = prefix.split_at(12);
@@ -69,7 +66,7 @@ pub(crate) fn read<'a>(
     };
     if version > known {
         return Err(Error::Newer {
-            name: name.clone(),
+            name,
             version,
             known,
         });
@@ -95,13 +92,9 @@ pub(crate) fn read<'a>(
         _ => None,
     };
     if let Some(why) = wrong {
-        let name = name.clone();
         return Err(Error::Locked { name, why });
     }
-    let salt = match (is_encrypted, fields.get(20..36)) {
-        (true, Some(salt)) => salt.first_chunk().copied(),
-        _ => None,
-    };
+    let salt = fields.get(20..36).and_then(|it| it.first_chunk().copied());
     let encryption = key.zip(salt);
     if write(kind, version.max(FIRST_VERSION), &name, encryption) != header {
         return Err(damaged("it has the wrong object type"));

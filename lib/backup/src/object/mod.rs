@@ -121,10 +121,10 @@ impl Codec {
             .zip(entries)
             .all(|(index, entry)| entry.index == index);
         if first == 0 || !is_in_order || origin.is_some_and(|it| it.follows.index != first - 1) {
-            return Err(unfit(name, "its entries are not in order"));
+            return Err(Error::unfit(name, "its entries are not in order"));
         }
         if entries.len() as u64 > MAX_ENTRIES {
-            return Err(unfit(name, "it has too many entries"));
+            return Err(Error::unfit(name, "it has too many entries"));
         }
         let version = origin.map_or(FIRST_VERSION, |_| CHAINED_VERSION);
         let mut writer = Writer::begin(self, Kind::Log, version, name)?;
@@ -167,12 +167,8 @@ impl Codec {
         bytes: &[u8],
     ) -> Result<EncodedObject, Error> {
         let snapshot = *snapshot;
-        let mut writer = Writer::begin(
-            self,
-            Kind::Part,
-            FIRST_VERSION,
-            Name::Part(Part { snapshot, number }),
-        )?;
+        let name = Name::Part(Part { snapshot, number });
+        let mut writer = Writer::begin(self, Kind::Part, FIRST_VERSION, name)?;
         writer.write(bytes)?;
         writer.finish()
     }
@@ -219,15 +215,5 @@ impl Codec {
 
 /// Returns the error for an object whose checksums are valid but whose content does not match its name.
 fn damaged(name: Name) -> Error {
-    Error::Damaged {
-        name: name.to_string(),
-        why: "its content does not match its name",
-    }
-}
-
-fn unfit(name: Name, why: &'static str) -> Error {
-    Error::Unfit {
-        name: name.to_string(),
-        why,
-    }
+    Error::damaged(name, "its content does not match its name")
 }

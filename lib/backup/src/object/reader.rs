@@ -23,10 +23,7 @@ pub(super) fn read(
     let (version, header, mut rest) = header::read(kind, name, codec.key.as_ref(), object)?;
     let seal = Seal::of(codec, header);
     let mut content = Vec::new();
-    let damaged = |why| Error::Damaged {
-        name: name.to_string(),
-        why,
-    };
+    let damaged = |why| Error::damaged(name, why);
     for number in 0.. {
         let block = Block::next(&seal, number, &mut rest);
         let block = block.ok_or_else(|| damaged("a block is truncated or corrupt"))?;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use chacha20poly1305::{AeadInPlace, ChaCha20Poly1305};
 
 use super::header::{self, Kind};
-use super::{Codec, EncodedObject, MAX_CONTENT_BYTES, unfit};
+use super::{Codec, EncodedObject, MAX_CONTENT_BYTES};
 use crate::{Error, Name};
 
 /// Uncompressed size of a block. Readers accept up to [`MAX_BLOCK_BYTES`].
@@ -76,7 +76,9 @@ impl<'a> Writer<'a> {
             None => None,
             Some(key) => {
                 let filled = getrandom::fill(&mut salt);
-                filled.map_err(|_| unfit(name, "the system's random number generator failed"))?;
+                filled.map_err(|_| {
+                    Error::unfit(name, "the system's random number generator failed")
+                })?;
                 Some((key, salt))
             }
         };
@@ -95,7 +97,7 @@ impl<'a> Writer<'a> {
     pub(super) fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error> {
         self.length += bytes.len();
         if self.length > MAX_CONTENT_BYTES {
-            return Err(unfit(self.name, "it is too large for one object"));
+            return Err(Error::unfit(self.name, "it is too large for one object"));
         }
         while !bytes.is_empty() {
             // Keep a full block until more data arrives, because it may be the last block.
@@ -141,7 +143,7 @@ impl<'a> Writer<'a> {
             Seal::Cipher(cipher) => {
                 let nonce = Seal::nonce(self.number).into();
                 let sealed = cipher.encrypt_in_place_detached(&nonce, &head, &mut self.block);
-                let tag = sealed.map_err(|_| unfit(self.name, "it cannot be encrypted"))?;
+                let tag = sealed.map_err(|_| Error::unfit(self.name, "it cannot be encrypted"))?;
                 self.object.extend_from_slice(&self.block);
                 self.object.extend_from_slice(&tag);
             }

@@ -116,10 +116,7 @@ impl S3 {
 }
 
 fn path(name: &str) -> Result<Path, Error> {
-    Path::parse(name).map_err(|_| Error::Unfit {
-        name: name.to_owned(),
-        why: "the name is not a valid object key",
-    })
+    Path::parse(name).map_err(|_| Error::unfit(name, "the name is not a valid object key"))
 }
 
 impl Bucket for S3 {
@@ -137,9 +134,7 @@ impl Bucket for S3 {
             let path = &path(name)?;
             let object = self.run(|it| async move { it.objects.get(path).await?.bytes().await });
             object.await.map_err(|failure| match failure.kind {
-                Kind::NotFound => Error::Missing {
-                    name: name.to_owned(),
-                },
+                Kind::NotFound => Error::missing(name),
                 _ => failure.into(),
             })
         })
