@@ -105,10 +105,7 @@ impl Frames {
             return Err(place.expected(expected));
         }
         reader.u16()?;
-        let bytes = count * (8 + u64::from(page_bytes));
-        if bytes > reader.left() {
-            return Err(reader.too_short(bytes));
-        }
+        reader.require(count * (8 + u64::from(page_bytes)))?;
         let frames = Self {
             path: place.path,
             database,

@@ -99,9 +99,7 @@ impl Databases {
         let state = match self.found.get(name) {
             Some(state) => state.clone(),
             None if self.found.len() == MAX_DATABASES => {
-                return Err(place
-                    .clone()
-                    .expected(format!("at most {MAX_DATABASES} databases")));
+                return Err(place.expected(format!("at most {MAX_DATABASES} databases")));
             }
             None => self.create(name)?,
         };
@@ -184,11 +182,11 @@ impl Transaction<'_> {
         if self.state.page_bytes != page.len() {
             let (expected, found) = (self.state.page_bytes, page.len());
             let expected = format!("pages of {expected} bytes as before, not of {found}");
-            return Err(place.clone().expected(expected));
+            return Err(place.expected(expected));
         }
         if !(1..=self.max_page).contains(&number) {
             let expected = format!("a page from 1 to {}, not {number}", self.max_page);
-            return Err(place.clone().expected(expected));
+            return Err(place.expected(expected));
         }
         if number == 1
             && let Some(size) = page.get(SIZE).and_then(|size| size.first_chunk())
@@ -219,7 +217,7 @@ impl Transaction<'_> {
             }
             self.state.pages = pages;
         } else if self.state.pages == 0 {
-            return Err(place.clone().expected(format!("a page 1 of {}", self.name)));
+            return Err(place.expected(format!("a page 1 of {}", self.name)));
         }
         if let Some(mut file) = self.file.take() {
             let bytes = self.state.bytes();
@@ -236,20 +234,9 @@ impl Transaction<'_> {
     }
 
     fn failed(&self, source: io::Error) -> Error {
-        let path = self
-            .state
-            .file
-            .clone()
-            .unwrap_or_else(|| Path::new("").into());
-        Error::Io {
-            doing: "write",
-            place: Location {
-                path,
-                offset: self.position,
-                unpacked: false,
-            },
-            source,
-        }
+        let mut place = Location::start(self.state.file.as_deref().unwrap_or(Path::new("")));
+        place.offset = self.position;
+        place.failed("write", source)
     }
 }
 

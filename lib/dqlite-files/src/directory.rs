@@ -1,7 +1,6 @@
 //! The data directory: selects the valid segments and reads the log from them.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use crate::command::Commands;
 use crate::databases::{Database, Databases};
@@ -31,11 +30,7 @@ pub struct Directory {
     path: PathBuf,
     vote: Option<Vote>,
     snapshot: Option<Snapshot>,
-    /// The segments with entries after the snapshot.
-    segments: Vec<Segment>,
-    last_entry: Option<Position>,
-    members: Vec<Member>,
-    torn_write: Option<Location>,
+    log: Log,
     /// Held while the directory is read.
     _lock: Option<Lock>,
 }
@@ -78,10 +73,7 @@ impl Directory {
             path: path.to_owned(),
             vote: metadata::read(&listing.metadata)?,
             snapshot,
-            segments: log.segments,
-            last_entry: log.last_entry,
-            members: log.members,
-            torn_write: log.torn_write,
+            log,
             _lock: lock,
         }))
     }
@@ -95,13 +87,13 @@ impl Directory {
     /// Returns the members in the newest configuration. The list is empty if the node has not joined a cluster yet.
     #[must_use]
     pub fn members(&self) -> &[Member] {
-        &self.members
+        &self.log.members
     }
 
     /// Returns the last log entry, even if only a snapshot covers it.
     #[must_use]
     pub fn last_entry(&self) -> Option<Position> {
-        self.last_entry
+        self.log.last_entry
     }
 
     /// Returns the node's term and vote, or `None` if it has never seen a term.
@@ -114,7 +106,7 @@ impl Directory {
     /// acknowledged and is ignored.
     #[must_use]
     pub fn torn_write(&self) -> Option<&Location> {
-        self.torn_write.as_ref()
+        self.log.torn_write.as_ref()
     }
 
     // The former name, kept for compatibility.
@@ -147,15 +139,13 @@ impl Directory {
 
     fn replay(&self, into: Option<&Path>) -> Result<Databases> {
         let mut databases = Databases::new(into);
-        let mut covered = 0;
         if let Some(snapshot) = &self.snapshot {
             snapshot.restore(&mut databases)?;
-            covered = snapshot.index;
         }
         let mut commands = Commands::new(&mut databases);
-        for segment in &self.segments {
+        for segment in &self.log.segments {
             segment.read(|entry, reader| match entry.kind {
-                Kind::Command if entry.index > covered => commands.apply(reader),
+                Kind::Command if entry.index > self.log.covered => commands.apply(reader),
                 _ => Ok(()),
             })?;
         }
@@ -164,9 +154,11 @@ impl Directory {
 }
 
 /// The state accumulated while reading the segments.
+#[derive(Debug)]
 struct Log {
     /// The snapshot's index, or 0 without a snapshot.
     covered: u64,
+    /// The segments with entries after the snapshot.
     segments: Vec<Segment>,
     last_entry: Option<Position>,
     members: Vec<Member>,
@@ -178,7 +170,7 @@ impl Log {
         let chain = chain(&listing.closed);
         if let Some(first) = chain.first().filter(|first| first.first > self.covered + 1) {
             let expected = format!("entry {}, which is in no file", self.covered + 1);
-            return Err(begin(&first.path).expected(expected));
+            return Err(Location::start(&*first.path).expected(expected));
         }
         let mut next = self.covered + 1;
         for closed in chain {
@@ -208,7 +200,7 @@ impl Log {
                 );
             }
             next = segment.last + 1;
-            newest = Some(begin(&segment.path));
+            newest = Some(Location::start(&*segment.path));
             self.segments.push(segment);
         }
         // The indexes of these entries cannot be determined.
@@ -225,7 +217,7 @@ impl Log {
         }
         // Every log starts with a configuration. Otherwise a snapshot is missing, and these are later entries.
         if entry.index == 1 && entry.kind != Kind::Configuration {
-            return Err(reader.location().expected("entry 1, a configuration"));
+            return Err(reader.expected("entry 1, a configuration"));
         }
         self.last_entry = Some(Position {
             term: entry.term,
@@ -244,12 +236,4 @@ fn chain(closed: &[Closed]) -> &[Closed] {
     let joining = closed.windows(2).rev().take_while(|pair| joins(pair));
     let skipped = closed.len().saturating_sub(joining.count() + 1);
     closed.get(skipped..).unwrap_or_default()
-}
-
-fn begin(path: &Arc<Path>) -> Location {
-    Location {
-        path: Arc::clone(path),
-        offset: 0,
-        unpacked: false,
-    }
 }

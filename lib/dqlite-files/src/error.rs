@@ -64,24 +64,34 @@ pub enum Error {
 impl Error {
     /// Returns a function that wraps an I/O error for offset 0 of `path`.
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
-        let place = Location {
-            path: path.into(),
-            offset: 0,
-            unpacked: false,
-        };
-        move |source| Self::Io {
-            doing,
-            place,
-            source,
-        }
+        let place = Location::start(path);
+        move |source| place.failed(doing, source)
     }
 }
 
 impl Location {
-    /// Returns an [`Error::Damaged`] for this location.
-    pub(crate) fn expected(self, expected: impl Into<String>) -> Error {
-        Error::Damaged {
+    /// Returns the location of a file's first byte.
+    pub(crate) fn start(path: impl Into<Arc<Path>>) -> Self {
+        Self {
+            path: path.into(),
+            offset: 0,
+            unpacked: false,
+        }
+    }
+
+    /// Returns an [`Error::Io`] for this location.
+    pub(crate) fn failed(self, doing: &'static str, source: io::Error) -> Error {
+        Error::Io {
+            doing,
             place: self,
+            source,
+        }
+    }
+
+    /// Returns an [`Error::Damaged`] for this location.
+    pub(crate) fn expected(&self, expected: impl Into<String>) -> Error {
+        Error::Damaged {
+            place: self.clone(),
             expected: expected.into(),
         }
     }

@@ -34,7 +34,7 @@ pub(crate) struct Snapshot {
 }
 
 /// The relevant files of a directory, each kind sorted.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub(crate) struct Listing {
     pub metadata: Vec<Arc<Path>>,
     pub closed: Vec<Closed>,
@@ -65,13 +65,7 @@ impl Listing {
     }
 
     pub fn is_empty(&self) -> bool {
-        let Self {
-            metadata,
-            closed,
-            open,
-            snapshots,
-        } = self;
-        metadata.is_empty() && closed.is_empty() && open.is_empty() && snapshots.is_empty()
+        *self == Self::default()
     }
 
     fn add(&mut self, directory: &Path, name: &str) {

@@ -33,8 +33,7 @@ pub enum Role {
 /// Reads a configuration, bounded by the reader's end.
 pub(crate) fn read<R: Read>(reader: &mut Reader<R>) -> Result<Vec<Member>> {
     if reader.left() > MAX_BYTES {
-        let place = reader.location();
-        return Err(place.expected(format!("a configuration of at most {MAX_BYTES} bytes")));
+        return Err(reader.expected(format!("a configuration of at most {MAX_BYTES} bytes")));
     }
     let place = reader.location();
     let format = reader.u8()?;

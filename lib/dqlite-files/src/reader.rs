@@ -62,9 +62,7 @@ impl FileReader {
 
     /// Returns the checksum of the next `bytes` bytes without advancing the reader.
     pub fn checksum(&mut self, bytes: u64) -> Result<u32> {
-        if bytes > self.left() {
-            return Err(self.too_short(bytes));
-        }
+        self.require(bytes)?;
         let start = self.place.offset;
         let mut digest = CHECKSUM.digest();
         let mut piece = [0; 4096];
@@ -85,9 +83,8 @@ impl FileReader {
 impl<R: Read> Reader<R> {
     pub fn new(inner: R, path: Arc<Path>, end: u64, unpacked: bool) -> Self {
         let place = Location {
-            path,
-            offset: 0,
             unpacked,
+            ..Location::start(path)
         };
         Self { inner, place, end }
     }
@@ -121,9 +118,7 @@ impl<R: Read> Reader<R> {
     /// Fills `buffer`, or fails if too few bytes remain.
     pub fn fill(&mut self, buffer: &mut [u8]) -> Result<()> {
         let wanted = buffer.len() as u64;
-        if wanted > self.left() {
-            return Err(self.too_short(wanted));
-        }
+        self.require(wanted)?;
         match self.inner.read_exact(buffer) {
             Ok(()) => {
                 self.place.offset += wanted;
@@ -141,10 +136,22 @@ impl<R: Read> Reader<R> {
         Ok(read)
     }
 
+    /// Fails unless `wanted` more bytes precede the end.
+    pub fn require(&self, wanted: u64) -> Result<()> {
+        if wanted > self.left() {
+            return Err(self.too_short(wanted));
+        }
+        Ok(())
+    }
+
+    /// Returns an [`Error::Damaged`] for the next field.
+    pub fn expected(&self, expected: impl Into<String>) -> Error {
+        self.place.expected(expected)
+    }
+
     /// Returns the error for input that ends before `wanted` more bytes.
-    pub fn too_short(&self, wanted: u64) -> Error {
-        self.location()
-            .expected(format!("{wanted} more bytes before the end of the data"))
+    fn too_short(&self, wanted: u64) -> Error {
+        self.expected(format!("{wanted} more bytes before the end of the data"))
     }
 
     /// Converts an I/O or decompression error.
@@ -153,13 +160,9 @@ impl<R: Read> Reader<R> {
             .get_ref()
             .is_some_and(|inner| inner.is::<lz4_flex::frame::Error>())
         {
-            return self.location().expected("intact LZ4 data");
+            return self.expected("intact LZ4 data");
         }
-        Error::Io {
-            doing: "read",
-            place: self.location(),
-            source,
-        }
+        self.location().failed("read", source)
     }
 
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N]> {

@@ -41,13 +41,6 @@ struct EntryHeader {
     bytes: u32,
 }
 
-/// The result of reading at a batch boundary.
-enum Found {
-    Batch(Vec<EntryHeader>),
-    /// The end of the file, or zeros.
-    Nothing,
-}
-
 impl Segment {
     /// Calls `visit` for every entry.
     pub fn read(&self, mut visit: impl FnMut(Entry, &mut FileReader) -> Result<()>) -> Result<()> {
@@ -56,7 +49,7 @@ impl Segment {
         let mut index = self.first;
         while index <= self.last {
             let place = reader.location();
-            let Found::Batch(headers) = batch(&mut reader)? else {
+            let Some(headers) = batch(&mut reader)? else {
                 let missing = self.last - index + 1;
                 return Err(place.expected(format!("{missing} more entries")));
             };
@@ -66,7 +59,7 @@ impl Segment {
             index = visit_batch(&mut reader, headers, index, &mut visit)?;
         }
         if self.is_closed && reader.left() > 0 {
-            return Err(reader.location().expected("the end of the file"));
+            return Err(reader.expected("the end of the file"));
         }
         Ok(())
     }
@@ -92,10 +85,10 @@ impl Segment {
         let torn_write = loop {
             let place = reader.location();
             match batch(&mut reader) {
-                Ok(Found::Batch(headers)) => {
+                Ok(Some(headers)) => {
                     next = visit_batch(&mut reader, headers, next, &mut visit)?;
                 }
-                Ok(Found::Nothing) => break None,
+                Ok(None) => break None,
                 // A crash tore the last write, which was never acknowledged.
                 Err(Error::Damaged { .. }) => break Some(place),
                 Err(error) => return Err(error),
@@ -111,10 +104,11 @@ impl Segment {
     }
 }
 
-/// Reads a batch header and verifies the whole batch. Leaves the reader at the batch's data.
-fn batch(reader: &mut FileReader) -> Result<Found> {
+/// Reads a batch header and verifies the whole batch. Leaves the reader at the batch's data. Returns `None` at
+/// the end of the file, or at zeros.
+fn batch(reader: &mut FileReader) -> Result<Option<Vec<EntryHeader>>> {
     if reader.left() == 0 {
-        return Ok(Found::Nothing);
+        return Ok(None);
     }
     let place = reader.location();
     let header_sum = reader.u32()?;
@@ -122,7 +116,7 @@ fn batch(reader: &mut FileReader) -> Result<Found> {
     let counted = reader.location();
     let count = reader.u64()?;
     if (header_sum, data_sum, count) == (0, 0, 0) {
-        return Ok(Found::Nothing);
+        return Ok(None);
     }
     if !(1..=MAX_BATCH_ENTRIES).contains(&count) {
         return Err(counted.expected(format!(
@@ -156,7 +150,7 @@ fn batch(reader: &mut FileReader) -> Result<Found> {
     if reader.checksum(data_bytes)? != data_sum {
         return Err(place.expected("the checksum of the data that follows"));
     }
-    Ok(Found::Batch(headers))
+    Ok(Some(headers))
 }
 
 /// Calls `visit` for every entry of a batch. Returns the index after the last entry.
@@ -175,7 +169,7 @@ fn visit_batch(
         reader.seek(end)?;
         index = index
             .checked_add(1)
-            .ok_or_else(|| reader.location().expected("an index below 2^64"))?;
+            .ok_or_else(|| reader.expected("an index below 2^64"))?;
     }
     Ok(index)
 }

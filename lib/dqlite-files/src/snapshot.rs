@@ -25,18 +25,14 @@ impl Snapshot {
         let sum = reader.u64()?;
         if reader.left() > members::MAX_BYTES {
             let limit = members::MAX_BYTES;
-            return Err(reader
-                .location()
-                .expected(format!("at most {limit} more bytes")));
+            return Err(reader.expected(format!("at most {limit} more bytes")));
         }
         if u64::from(reader.checksum(reader.left())?) != sum {
             return Err(place.expected("the checksum of what follows"));
         }
         let _index = reader.u64()?;
         let bytes = reader.u64()?;
-        if bytes > reader.left() {
-            return Err(reader.too_short(bytes));
-        }
+        reader.require(bytes)?;
         reader.set_end(reader.offset() + bytes);
         members::read(&mut reader)
     }

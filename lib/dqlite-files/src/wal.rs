@@ -124,9 +124,7 @@ impl Header {
         }
         match is_whole {
             true => Ok(()),
-            false => Err(reader
-                .location()
-                .expected("a log that ends with a whole transaction")),
+            false => Err(reader.expected("a log that ends with a whole transaction")),
         }
     }
 }
