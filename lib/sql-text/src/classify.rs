@@ -4,7 +4,7 @@
 //! and the client chooses between them. The choice depends on keywords alone. A wrong choice loses a change count or a
 //! header line, never data.
 
-use super::lexer::{Token, TokenKind, tokens};
+use super::lexer::{TokenKind, tokens};
 
 /// The properties of a statement that matter to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub enum TransactionEffect {
 
 /// Classifies a statement by its keywords. See [`StatementKind`].
 pub fn classify(sql: &str) -> StatementKind {
-    let mut words = OuterWords::new(sql);
+    let mut words = outer_words(sql);
     let first = words.next().unwrap_or_default();
     let mut kind = StatementKind {
         returns_rows: false,
@@ -78,39 +78,18 @@ pub fn classify(sql: &str) -> StatementKind {
     kind
 }
 
-/// An iterator over the words outside all parentheses, in upper case.
-struct OuterWords<'t, I> {
-    text: &'t str,
-    tokens: I,
-    depth: u32,
-}
-
-impl<'t> OuterWords<'t, ()> {
-    fn new(text: &'t str) -> OuterWords<'t, impl Iterator<Item = Token>> {
-        OuterWords {
-            text,
-            tokens: tokens(text),
-            depth: 0,
+/// Iterates over the words outside all parentheses, in upper case.
+fn outer_words(text: &str) -> impl Iterator<Item = String> {
+    let mut depth = 0_u32;
+    tokens(text).filter_map(move |token| {
+        match token.kind {
+            TokenKind::Punctuation(b'(') => depth = depth.saturating_add(1),
+            TokenKind::Punctuation(b')') => depth = depth.saturating_sub(1),
+            TokenKind::Word if depth == 0 => return Some(token.text(text).to_ascii_uppercase()),
+            _ => {}
         }
-    }
-}
-
-impl<I: Iterator<Item = Token>> Iterator for OuterWords<'_, I> {
-    type Item = String;
-
-    fn next(&mut self) -> Option<String> {
-        loop {
-            let token = self.tokens.next()?;
-            match token.kind {
-                TokenKind::Punctuation(b'(') => self.depth = self.depth.saturating_add(1),
-                TokenKind::Punctuation(b')') => self.depth = self.depth.saturating_sub(1),
-                TokenKind::Word if self.depth == 0 => {
-                    return Some(token.text(self.text).to_ascii_uppercase());
-                }
-                _ => {}
-            }
-        }
-    }
+        None
+    })
 }
 
 #[cfg(test)]

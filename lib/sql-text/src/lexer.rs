@@ -49,8 +49,9 @@ impl Token {
 }
 
 /// The construct that the lexer is inside of.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum State {
+    #[default]
     Normal,
     /// A quoted token that began at `start` and ends at the byte `close`.
     Quote {
@@ -62,27 +63,18 @@ enum State {
 }
 
 /// An incremental tokenizer. See the [module documentation](self).
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Lexer {
     /// The offset of the next byte to read. It never exceeds the length of the input.
     position: usize,
     state: State,
 }
 
-impl Default for Lexer {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
 impl Lexer {
     /// Creates a lexer at the start of the input.
     #[inline]
     pub fn new() -> Self {
-        Self {
-            position: 0,
-            state: State::Normal,
-        }
+        Self::default()
     }
 
     /// Returns whether the input read so far ends inside a string, a quoted identifier or a block comment.

@@ -123,17 +123,12 @@ impl ClientCredentials {
             drop(self.refresh());
         }
         drop(last_reload);
-        match &self.source {
-            Source::WithCertificate(credentials) => credentials.connection_to(address),
-            Source::WithoutCertificate { current, .. } => {
-                let config = Arc::clone(&current.lock().1);
-                Ok(ClientConnection::new(config, server_name(address)?)?)
-            }
-            Source::FixedAuthorities(config) => {
-                let config = Arc::clone(config);
-                Ok(ClientConnection::new(config, server_name(address)?)?)
-            }
-        }
+        let config = match &self.source {
+            Source::WithCertificate(credentials) => credentials.client(),
+            Source::WithoutCertificate { current, .. } => Arc::clone(&current.lock().1),
+            Source::FixedAuthorities(config) => Arc::clone(config),
+        };
+        Ok(ClientConnection::new(config, server_name(address)?)?)
     }
 
     /// Reloads the files and returns whether they have changed.

@@ -1,7 +1,7 @@
 //! Errors of certificates and their files, and diagnosis of failed handshakes.
 
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustls::{AlertDescription as Alert, CertificateError};
 
@@ -50,6 +50,13 @@ pub enum Error {
     /// An error from rustls.
     #[error(transparent)]
     Tls(#[from] rustls::Error),
+}
+
+impl Error {
+    pub(crate) fn content(path: &Path, why: impl ToString) -> Self {
+        let (path, why) = (path.to_owned(), why.to_string());
+        Self::Content { path, why }
+    }
 }
 
 /// Describes a TLS error in a phrase that can follow the peer's name. Returns `None` for other I/O errors.

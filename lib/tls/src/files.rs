@@ -230,10 +230,7 @@ impl FileContents {
 
     pub(crate) fn load(&self, files: &Files, now: SystemTime) -> Result<Snapshot, Error> {
         let chain = certificates(&files.certificate, &self.certificate)?;
-        let content = |why: String| Error::Content {
-            path: files.certificate.clone(),
-            why,
-        };
+        let content = |why: String| Error::content(&files.certificate, why);
         let own = chain.first().map(Details::of).transpose();
         let own = own.map_err(|error| content(error.to_string()))?;
         let details = own.ok_or_else(|| content("no certificate found".to_owned()))?;
@@ -242,10 +239,9 @@ impl FileContents {
         }
         let own = Arc::new(certified(files, chain, &self.key)?);
         let revoked = match &self.revoked {
-            Some((path, text)) => RevocationList::parse(text).map_err(|why| Error::Content {
-                path: path.clone(),
-                why,
-            })?,
+            Some((path, text)) => {
+                RevocationList::parse(text).map_err(|why| Error::content(path, why))?
+            }
             None => RevocationList::default(),
         };
         let trusted = parse_trust_store(&files.trusted, &self.trusted, revoked)?;
@@ -302,10 +298,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Error> {
 }
 
 fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let content = |why: String| Error::Content {
-        path: path.to_owned(),
-        why,
-    };
+    let content = |why: String| Error::content(path, why);
     let found: Result<Vec<_>, pem::Error> = CertificateDer::pem_slice_iter(text).collect();
     let found = found.map_err(|error| content(format!("not PEM: {error}")))?;
     if found.is_empty() {
@@ -319,10 +312,7 @@ pub(crate) fn parse_trust_store(
     text: &[u8],
     revoked: RevocationList,
 ) -> Result<TrustStore, Error> {
-    TrustStore::new(certificates(path, text)?, revoked).map_err(|error| Error::Content {
-        path: path.to_owned(),
-        why: error.to_string(),
-    })
+    TrustStore::new(certificates(path, text)?, revoked).map_err(|error| Error::content(path, error))
 }
 
 fn certified(
@@ -330,10 +320,7 @@ fn certified(
     chain: Vec<CertificateDer<'static>>,
     key: &[u8],
 ) -> Result<CertifiedKey, Error> {
-    let content = |why: String| Error::Content {
-        path: files.key.clone(),
-        why,
-    };
+    let content = |why: String| Error::content(&files.key, why);
     let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| match error {
         pem::Error::NoItemsFound => content("no private key found".to_owned()),
         other => content(format!("not PEM: {other}")),
