@@ -89,6 +89,7 @@ pub const STEPS: &[Step] = &[
     step("recorded SQL answers",      Always,   Computing, Nothing,   "tests/sql/run --verify-recording"),
     step("site",                      Always,   Computing, Nothing,   r#"docs/site/build "$target/site""#),
     step("licenses",                  Always,   Computing, Nothing,   "tests/build/release/dependencies"),
+    step("resumed release",           Always,   Computing, Nothing,   "products/packages/test/resume"),
     step("tidy",                      Always,   Computing, Nothing,   "cargo xtask tidy"),
     step("random views",              Turn(0),  Computing, TestBuild, "tests/workloads/beside-sqlite --views --seeds 20 --steps 25"),
     // No rule was written for these seeds. Lower the number of slow queries when the optimizer improves.
