@@ -35,6 +35,14 @@ impl RowidRange {
         self.first > self.last
     }
 
+    /// Returns the first and the last key after [`orient`].
+    pub fn keys(self, direction: Direction) -> (i64, i64) {
+        match direction {
+            Direction::Ascending => (self.first, self.last),
+            Direction::Descending => (!self.last, !self.first),
+        }
+    }
+
     /// Keeps the rowids for which `rowid <operator> value` is true in SQL.
     pub fn restrict(&mut self, operator: Operator, value: ValueRef<'_>) {
         let value = value.numeric();
@@ -61,15 +69,26 @@ impl RowidRange {
     }
 }
 
+/// Maps a rowid to a key that ascends in the direction, or such a key back to its rowid.
+#[inline]
+pub(crate) fn orient(value: i64, direction: Direction) -> i64 {
+    match direction {
+        Direction::Ascending => value,
+        Direction::Descending => !value,
+    }
+}
+
+/// Returns the integer that equals a value under numeric affinity.
+pub(crate) fn exact_integer(value: ValueRef<'_>) -> Option<i64> {
+    let value = value.numeric();
+    Some(value.to_integer()).filter(|&it| value.compare(ValueRef::Integer(it)).is_eq())
+}
+
 /// Converts a value as an INSERT into a rowid does. NULL yields `None`.
 pub(crate) fn to_rowid(value: ValueRef<'_>) -> Result<Option<i64>> {
-    match value.numeric() {
+    match value {
         ValueRef::Null => Ok(None),
-        number => {
-            let rowid = number.to_integer();
-            let is_exact = number.compare(ValueRef::Integer(rowid)).is_eq();
-            is_exact.then_some(Some(rowid)).ok_or(Error::Mismatch)
-        }
+        _ => exact_integer(value).map(Some).ok_or(Error::Mismatch),
     }
 }
 
@@ -96,17 +115,7 @@ pub(crate) fn next_rowid(store: &dyn Store, relation: &Arc<Relation>) -> Result<
 
 /// Returns whether a row exists, without copying it.
 pub(crate) fn exists(store: &dyn Store, relation: &Arc<Relation>, rowid: i64) -> Result<bool> {
-    let (key, mut found) = ([ValueRef::Integer(rowid)], false);
-    store.scan(
-        relation,
-        KeyRange::prefix(&key),
-        Direction::Ascending,
-        &mut |_| {
-            found = true;
-            Ok(false)
-        },
-    )?;
-    Ok(found)
+    Ok(store.find(relation, rowid, |_| Ok(()))?.is_some())
 }
 
 /// Visits the rowid and the other columns of every row. `visit` may write to other tables.

@@ -32,3 +32,22 @@ impl Error {
         Self::Invalid(message.into())
     }
 }
+
+/// Reports corruption unless the condition holds.
+#[inline]
+pub(crate) fn ensure(condition: bool) -> Result {
+    if condition {
+        Ok(())
+    } else {
+        Err(Error::Corrupt)
+    }
+}
+
+/// Reports corruption if a value is missing. Unlike `ok_or`, it has no error to drop in inner loops.
+#[inline]
+pub(crate) fn required<T>(value: Option<T>) -> Result<T> {
+    match value {
+        Some(value) => Ok(value),
+        None => Err(Error::Corrupt),
+    }
+}

@@ -17,6 +17,7 @@ mod error;
 mod fts3;
 mod fts5;
 mod limits;
+mod listing;
 pub mod memory;
 mod metering;
 mod modules;
@@ -31,6 +32,7 @@ pub mod vector;
 
 pub use definition::Definition;
 pub use error::{Error, Result};
+pub(crate) use error::{ensure, required};
 pub use modules::{Catalog, MODULES, connect};
 pub use rtree::RTree;
 pub use store::{Direction, KeyRange, Relation, Store, Visitor};

@@ -10,6 +10,18 @@ const MAX_TERMS: usize = 100_000;
 pub(crate) const MAX_ARGUMENTS: usize = 10_000;
 /// Their total length.
 const MAX_ARGUMENTS_MIB: usize = 1;
+/// The result of a function, which is SQLite's default limit on a value.
+const MAX_RESULT_BYTES: usize = 1_000_000_000;
+
+pub(crate) fn too_big() -> Error {
+    Error::invalid("string or blob too big")
+}
+
+pub(crate) fn check_result_size(bytes: usize) -> Result {
+    (bytes <= MAX_RESULT_BYTES)
+        .then_some(())
+        .ok_or_else(too_big)
+}
 
 /// Checks the length of a value that will be parsed. `what` is its role.
 pub(crate) fn check_length(what: &str, value: ValueRef<'_>) -> Result {

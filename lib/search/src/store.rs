@@ -135,3 +135,51 @@ pub trait Store {
         Ok(found)
     }
 }
+
+impl dyn Store + '_ {
+    /// Passes the first row of a scan to `read`, if there is one.
+    pub(crate) fn first<T>(
+        &self,
+        relation: &Arc<Relation>,
+        range: KeyRange<'_>,
+        direction: Direction,
+        mut read: impl FnMut(&[ValueRef<'_>]) -> Result<T>,
+    ) -> Result<Option<T>> {
+        let mut found = None;
+        self.scan(relation, range, direction, &mut |row| {
+            found = Some(read(row)?);
+            Ok(false)
+        })?;
+        Ok(found)
+    }
+
+    /// Passes the row with this rowid to `read`, if there is one.
+    pub(crate) fn find<T>(
+        &self,
+        relation: &Arc<Relation>,
+        rowid: i64,
+        read: impl FnMut(&[ValueRef<'_>]) -> Result<T>,
+    ) -> Result<Option<T>> {
+        let key = [ValueRef::Integer(rowid)];
+        self.first(relation, KeyRange::prefix(&key), Direction::Ascending, read)
+    }
+
+    /// Returns the rowid with which a scan of all rows begins.
+    pub(crate) fn first_rowid(
+        &self,
+        relation: &Arc<Relation>,
+        direction: Direction,
+    ) -> Result<Option<i64>> {
+        self.first(relation, KeyRange::ALL, direction, |row| {
+            Ok(row.first().map_or(0, |it| it.to_integer()))
+        })
+    }
+
+    pub(crate) fn put_blob(&self, relation: &Arc<Relation>, rowid: i64, bytes: &[u8]) -> Result {
+        self.put(relation, &[ValueRef::Integer(rowid), ValueRef::Blob(bytes)])
+    }
+
+    pub(crate) fn delete_row(&self, relation: &Arc<Relation>, rowid: i64) -> Result {
+        self.delete(relation, KeyRange::prefix(&[ValueRef::Integer(rowid)]))
+    }
+}

@@ -43,6 +43,22 @@ pub trait Table: Any + Debug + Send + Sync {
     fn check(&self, store: &dyn Store) -> Result<Vec<String>>;
 }
 
+/// Converts the result of checking a full-text index to the lines of [`Table::check`].
+pub(crate) fn index_problems(
+    version: u8,
+    schema: &str,
+    table: &str,
+    checked: Result,
+) -> Result<Vec<String>> {
+    let index = format!("inverted index for FTS{version} table {schema}.{table}");
+    match checked {
+        Ok(()) => Ok(Vec::new()),
+        Err(Error::Corrupt) => Ok(vec![format!("malformed {index}")]),
+        Err(Error::Invalid(why)) => Ok(vec![format!("unable to validate the {index}: {why}")]),
+        Err(error) => Err(error),
+    }
+}
+
 /// A column of a virtual table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
@@ -54,6 +70,18 @@ pub struct Column {
     pub hidden: bool,
     /// The column's meaning.
     pub role: Role,
+}
+
+impl Column {
+    /// Creates a column without a declared type.
+    pub(crate) fn new(name: &str, hidden: bool, role: Role) -> Self {
+        Self {
+            name: name.into(),
+            declared_type: String::new(),
+            hidden,
+            role,
+        }
+    }
 }
 
 /// The meaning of a column.

@@ -37,6 +37,15 @@ pub(crate) fn length(value: u64) -> usize {
     ((value | 1).ilog2() as usize / 7 + 1).min(9)
 }
 
+/// Encodes a sequence of integers.
+pub(crate) fn encode<'a>(values: impl IntoIterator<Item = &'a i64>) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for value in values {
+        write(&mut bytes, value.cast_unsigned());
+    }
+    bytes
+}
+
 /// Appends an integer.
 #[inline]
 pub(crate) fn write(out: &mut Vec<u8>, value: u64) {

@@ -1,6 +1,6 @@
 //! The commands of `INSERT INTO t(t) VALUES (…)`, and the implementation of those that control merging.
 
-use super::index::{Directory, Merger, Progress};
+use super::index::{Directory, Merger, Progress, Storage};
 use super::options::split_digits;
 use super::{AUTOMERGE, Fts3};
 use crate::{Result, Slicing, Store, Value, ValueRef, Written};
@@ -79,12 +79,9 @@ pub fn set_automerge(table: &Fts3, store: &dyn Store, threshold: u32) -> Result 
         .map_or(Ok(()), |stat| store.put(stat, &row))
 }
 
-fn merger<'a>(table: &'a Fts3, store: &'a dyn Store, pages: u32) -> Merger<'a> {
-    Merger {
-        storage: &table.storage,
-        store,
-        budget: pages as usize * PAGE_BUDGET,
-    }
+fn merger<'a>(storage: &'a Storage<'a>, pages: u32) -> Merger<'a> {
+    let budget = pages as usize * PAGE_BUDGET;
+    Merger { storage, budget }
 }
 
 /// Runs one slice of a command, or all of them. `slice` returns the next state, or `None` at the end. Slices also
@@ -115,12 +112,13 @@ pub fn merge(
     threshold: u32,
     slicing: Slicing,
 ) -> Result<Written> {
+    let storage = &table.storage(store);
     run_slices(slicing, pages, |pages| {
-        let mut merger = merger(table, store, pages.min(SLICE_PAGES));
+        let mut merger = merger(storage, pages.min(SLICE_PAGES));
         for index in table.options.indexes() {
-            let mut directory = Directory::load(&table.storage, store, index)?;
+            let mut directory = Directory::load(storage, index)?;
             merger.merge_levels(&mut directory, threshold as usize)?;
-            directory.save(&table.storage, store)?;
+            directory.save(storage)?;
         }
         Ok((merger.budget == 0 && pages > SLICE_PAGES).then(|| pages - SLICE_PAGES))
     })
@@ -128,8 +126,9 @@ pub fn merge(
 
 /// Merges each index into one segment. The state is twice the current index, plus 1 if its output is suspended.
 pub fn optimize(table: &Fts3, store: &dyn Store, slicing: Slicing) -> Result<Written> {
+    let storage = &table.storage(store);
     run_slices(slicing, 0, |state| {
-        let mut merger = merger(table, store, SLICE_PAGES);
+        let mut merger = merger(storage, SLICE_PAGES);
         for index in table.options.indexes().skip(state as usize / 2) {
             let initial = 2 * u32::from(index);
             let progress = if state > initial {
@@ -137,9 +136,9 @@ pub fn optimize(table: &Fts3, store: &dyn Store, slicing: Slicing) -> Result<Wri
             } else {
                 Progress::Initial
             };
-            let mut directory = Directory::load(&table.storage, store, index)?;
+            let mut directory = Directory::load(storage, index)?;
             let progress = merger.optimize(&mut directory, progress)?;
-            directory.save(&table.storage, store)?;
+            directory.save(storage)?;
             if progress != Progress::Complete {
                 return Ok(Some(initial + u32::from(progress == Progress::Suspended)));
             }

@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 
-use super::index::doclist::orient;
 use super::query::{Hits, Matcher, Matchinfo, Snippet, offsets, parse};
 use super::{Fts3, until_nul};
-use crate::content::{RowidRange, Scan, exists};
+use crate::content::{RowidRange, Scan, exists, orient};
 use crate::limits::check_length;
 use crate::{
-    Cursor, Direction, Error, Order, Query, Result, Store, Target, Value, ValueRef, metering,
+    Cursor, Direction, Error, Order, Query, Result, Store, Target, Value, ValueRef, ensure,
+    metering,
 };
 
 enum Source {
@@ -60,14 +60,9 @@ impl Rows {
             let text = text.to_bytes().unwrap_or_default();
             match parse(&table.options, store, until_nul(&text), column)? {
                 Some(expression) if !range.is_empty() => {
-                    let [a, b] = [range.first, range.last].map(|it| orient(it, direction));
-                    Source::Matches(Matcher::new(
-                        &table,
-                        store,
-                        expression,
-                        direction,
-                        a.min(b)..=a.max(b),
-                    )?)
+                    let (first, last) = range.keys(direction);
+                    let matcher = Matcher::new(&table, store, expression, direction, first..=last)?;
+                    Source::Matches(matcher)
                 }
                 _ => Source::Empty,
             }
@@ -95,9 +90,7 @@ impl Rows {
         if self.row.is_none() {
             self.row = self.table.read_row(store, self.docid)?;
         }
-        if self.row.is_none() && self.expects_consistency(store) {
-            return Err(Error::Corrupt);
-        }
+        ensure(self.row.is_some() || !self.expects_consistency(store))?;
         Ok(self.row.get_or_insert_default())
     }
 

@@ -3,10 +3,10 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use super::Fts3;
-use super::index::doclist::{Position, decode_positions, orient};
+use super::index::doclist::{Position, decode_positions};
 use super::options::Content;
-use crate::content::for_each_row;
-use crate::{Error, Result, Store, Value};
+use crate::content::{for_each_row, orient};
+use crate::{Result, Store, Value, ensure};
 
 #[derive(Default, PartialEq)]
 struct Checksum(u64);
@@ -19,14 +19,14 @@ impl Checksum {
     }
 }
 
-/// Fails with [`Error::Corrupt`] unless the indexes can be read and agree with the content, if there is any.
+/// Fails with [`Error::Corrupt`](crate::Error::Corrupt) unless the indexes can be read and agree with the content, if there is any.
 pub fn check(table: &Fts3, store: &dyn Store) -> Result {
-    let storage = &table.storage;
+    let storage = &table.storage(store);
     let mut indexed = Checksum::default();
     let mut positions = Vec::new();
     for index in table.options.indexes() {
-        let mut terms = storage.terms(store, index, &[])?;
-        while terms.advance(storage, store)? {
+        let mut terms = storage.terms(index, &[])?;
+        while terms.advance(storage)? {
             let mut entries = terms.entries(storage.direction)?;
             while let Some((key, encoded)) = entries.entry() {
                 decode_positions(store, encoded, &mut positions)?;
@@ -56,5 +56,5 @@ pub fn check(table: &Fts3, store: &dyn Store) -> Result {
             .tokenize_row(store, row.iter().map(Value::as_ref), add)
             .map(drop)
     })?;
-    (indexed == expected).then_some(()).ok_or(Error::Corrupt)
+    ensure(indexed == expected)
 }

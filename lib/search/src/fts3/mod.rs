@@ -22,12 +22,13 @@ use std::sync::Arc;
 
 use ferrolite_sql_text::literal;
 
-use self::index::Storage;
 use self::index::doclist::Position;
+use self::index::{Storage, Tables};
 use self::options::{Content, Options};
 pub(crate) use self::token_table::TokenTable;
 pub(crate) use self::vocabulary::Vocabulary;
 use crate::content::RowidRange;
+use crate::table::index_problems;
 use crate::{
     Catalog, Column, Cursor, Definition, Error, Operator, Order, Query, Relation, Result, Role,
     Shadow, Store, Support, Table, Target, Value, ValueRef, Writer, metering,
@@ -44,7 +45,7 @@ pub(crate) struct Fts3 {
     name: String,
     options: Options,
     columns: Vec<Column>,
-    storage: Storage,
+    tables: Tables,
     content: Arc<Relation>,
     /// The key of `content` alone.
     docids: Arc<Relation>,
@@ -55,15 +56,6 @@ pub(crate) struct Fts3 {
 /// Returns the error that SQLite reports without a specific message.
 fn logic_error() -> Error {
     Error::invalid("SQL logic error")
-}
-
-fn column(name: &str, hidden: bool, role: Role) -> Column {
-    Column {
-        name: name.into(),
-        declared_type: String::new(),
-        hidden,
-        role,
-    }
 }
 
 /// Returns the part of a document or query that SQLite reads.
@@ -104,7 +96,7 @@ fn write_counts(store: &dyn Store, relation: &Arc<Relation>, id: i64, counts: &[
     counts
         .iter()
         .for_each(|&count| varint::write(&mut bytes, count));
-    store.put(relation, &[ValueRef::Integer(id), ValueRef::Blob(&bytes)])
+    store.put_blob(relation, id, &bytes)
 }
 
 /// The size of the indexed columns of a row.
@@ -120,11 +112,11 @@ impl Fts3 {
         let mut columns: Vec<_> = options
             .columns
             .iter()
-            .map(|it| column(it, false, Role::Data))
+            .map(|it| Column::new(it, false, Role::Data))
             .collect();
-        columns.push(column(name, true, Role::Handle));
-        columns.push(column("docid", true, Role::Rowid));
-        columns.push(column("__langid", true, Role::Data));
+        columns.push(Column::new(name, true, Role::Handle));
+        columns.push(Column::new("docid", true, Role::Rowid));
+        columns.push(Column::new("__langid", true, Role::Data));
         let (table, key, names) = match &options.content {
             Content::External(table) => (table.clone(), "rowid", options.columns.clone()),
             Content::Own | Content::None => {
@@ -142,7 +134,7 @@ impl Fts3 {
         Ok(Arc::new(Self {
             name: name.clone(),
             columns,
-            storage: Storage::new(schema, name, options.direction),
+            tables: Tables::new(schema, name),
             content: Relation::new(schema, &table, &[key], names),
             docids: Relation::new(schema, &table, &[key], None::<String>),
             docsize: options
@@ -151,6 +143,14 @@ impl Fts3 {
             stat: options.is_fts4.then(|| shadow("stat", "id", "value")),
             options,
         }))
+    }
+
+    fn storage<'a>(&'a self, store: &'a dyn Store) -> Storage<'a> {
+        Storage {
+            store,
+            tables: &self.tables,
+            direction: self.options.direction,
+        }
     }
 
     /// Returns the number of visible columns.
@@ -288,17 +288,7 @@ impl Table for Fts3 {
 
     fn check(&self, store: &dyn Store) -> Result<Vec<String>> {
         let version = if self.options.is_fts4 { 4 } else { 3 };
-        let subject = format!(
-            "inverted index for FTS{version} table {}.{}",
-            self.content.schema, self.name
-        );
-        match integrity::check(self, store) {
-            Ok(()) => Ok(Vec::new()),
-            Err(Error::Corrupt) => Ok(vec![format!("malformed {subject}")]),
-            Err(Error::Invalid(reason)) => {
-                Ok(vec![format!("unable to validate the {subject}: {reason}")])
-            }
-            Err(error) => Err(error),
-        }
+        let checked = integrity::check(self, store);
+        index_problems(version, &self.content.schema, &self.name, checked)
     }
 }

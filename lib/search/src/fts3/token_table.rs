@@ -4,56 +4,35 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::query::visit_tokens;
-use super::{column, logic_error, text_value, until_nul};
+use super::{logic_error, text_value, until_nul};
 use crate::definition::unquote;
+use crate::listing::{Source, listing};
 use crate::tokenize::Tokenizer;
 use crate::{
-    Column, Cursor, Definition, Operator, Order, Query, Result, Role, Shadow, Store, Support,
-    Table, Target, Value, Writer, metering,
+    Cursor, Definition, Operator, Query, Result, Store, Support, Table, Target, Value, metering,
 };
 
 #[derive(Debug)]
-pub(crate) struct TokenTable {
-    tokenizer: Tokenizer,
-    columns: [Column; 5],
-}
+pub(crate) struct TokenTable(Arc<Tokenizer>);
 
 impl TokenTable {
     pub fn connect(definition: &Definition) -> Result<Arc<dyn Table>> {
         let arguments: Vec<_> = definition.arguments.iter().map(|it| unquote(it)).collect();
-        Ok(Arc::new(Self {
-            tokenizer: Tokenizer::fts3(&arguments)?,
-            columns: ["input", "token", "start", "end", "position"]
-                .map(|name| column(name, false, Role::Data)),
-        }))
+        let source = Self(Arc::new(Tokenizer::fts3(&arguments)?));
+        let names = ["input", "token", "start", "end", "position"];
+        Ok(listing(source, &names, &[]))
     }
 }
 
-impl Table for TokenTable {
-    fn columns(&self) -> &[Column] {
-        &self.columns
-    }
-
-    fn shadows(&self) -> Vec<Shadow> {
-        Vec::new()
-    }
-
-    fn initialize(&self, _store: &dyn Store, _page_size: usize) -> Result {
-        Ok(())
-    }
-
-    fn support(&self, target: Target, operator: Operator) -> Support {
+impl Source for TokenTable {
+    fn support(target: Target, operator: Operator) -> Support {
         match (target, operator) {
             (Target::Column(0), Operator::Equal) => Support::Required,
             _ => Support::None,
         }
     }
 
-    fn can_order(&self, _order: Order) -> bool {
-        false
-    }
-
-    fn search(self: Arc<Self>, store: &dyn Store, query: &Query<'_>) -> Result<Box<dyn Cursor>> {
+    fn search(&self, store: &dyn Store, query: &Query<'_>) -> Result<Box<dyn Cursor>> {
         let (first, others) = query.constraints.split_first().ok_or_else(logic_error)?;
         let input = first
             .value
@@ -61,25 +40,17 @@ impl Table for TokenTable {
             .filter(|_| others.iter().all(|it| it.value == first.value));
         let input = metering::copy(store, &input.unwrap_or_default())?;
         Ok(Box::new(Tokens {
-            table: self,
+            tokenizer: Arc::clone(&self.0),
             input,
             token: Value::Null,
             range: 0..0,
             count: 0,
         }))
     }
-
-    fn writer(self: Arc<Self>) -> Option<Box<dyn Writer>> {
-        None
-    }
-
-    fn check(&self, _store: &dyn Store) -> Result<Vec<String>> {
-        Ok(Vec::new())
-    }
 }
 
 struct Tokens {
-    table: Arc<TokenTable>,
+    tokenizer: Arc<Tokenizer>,
     input: Vec<u8>,
     token: Value,
     range: Range<usize>,
@@ -90,7 +61,7 @@ impl Cursor for Tokens {
     fn next(&mut self, store: &dyn Store) -> Result<Option<i64>> {
         let start = self.range.end;
         visit_tokens(
-            &self.table.tokenizer,
+            &self.tokenizer,
             store,
             self.input.split_at(start).1,
             |token, range| {

@@ -7,18 +7,17 @@ use std::sync::Arc;
 use super::index::Terms;
 use super::index::doclist::decode_positions;
 use super::query::Frequency;
-use super::{Fts3, column, logic_error, text_value};
+use super::{Fts3, logic_error, text_value};
 use crate::definition::unquote;
+use crate::listing::{Source, listing};
 use crate::{
-    Column, Cursor, Definition, Error, Operator, Order, Query, Result, Role, Shadow, Store,
-    Support, Table, Target, Value, ValueRef, Writer, metering,
+    Cursor, Definition, Error, Operator, Query, Result, Store, Table, Value, ValueRef, metering,
 };
 
 #[derive(Debug)]
 pub(crate) struct Vocabulary {
     schema: String,
     table: String,
-    columns: [Column; 5],
 }
 
 impl Vocabulary {
@@ -30,42 +29,13 @@ impl Vocabulary {
             }
             _ => return Err(Error::invalid("invalid arguments to fts4aux constructor")),
         };
-        let names = ["term", "col", "documents", "occurrences", "languageid"];
-        let columns = names.map(|name| column(name, name == "languageid", Role::Data));
-        Ok(Arc::new(Self {
-            schema,
-            table,
-            columns,
-        }))
+        let names = ["term", "col", "documents", "occurrences"];
+        Ok(listing(Self { schema, table }, &names, &["languageid"]))
     }
 }
 
-impl Table for Vocabulary {
-    fn columns(&self) -> &[Column] {
-        &self.columns
-    }
-
-    fn shadows(&self) -> Vec<Shadow> {
-        Vec::new()
-    }
-
-    fn initialize(&self, _store: &dyn Store, _page_size: usize) -> Result {
-        Ok(())
-    }
-
-    fn support(&self, target: Target, operator: Operator) -> Support {
-        match (target, operator) {
-            (_, Operator::Match | Operator::Like | Operator::Glob) => Support::None,
-            (Target::Column(0), _) => Support::Narrows,
-            _ => Support::None,
-        }
-    }
-
-    fn can_order(&self, _order: Order) -> bool {
-        false
-    }
-
-    fn search(self: Arc<Self>, store: &dyn Store, query: &Query<'_>) -> Result<Box<dyn Cursor>> {
+impl Source for Vocabulary {
+    fn search(&self, store: &dyn Store, query: &Query<'_>) -> Result<Box<dyn Cursor>> {
         let table: Arc<dyn Any + Send + Sync> = store
             .table(&self.schema, &self.table)?
             .ok_or_else(logic_error)?;
@@ -93,14 +63,6 @@ impl Table for Vocabulary {
             rowid: 0,
         }))
     }
-
-    fn writer(self: Arc<Self>) -> Option<Box<dyn Writer>> {
-        None
-    }
-
-    fn check(&self, _store: &dyn Store) -> Result<Vec<String>> {
-        Ok(Vec::new())
-    }
 }
 
 struct TermRows {
@@ -119,12 +81,12 @@ struct TermRows {
 impl TermRows {
     /// Reads the rows of the next term, and returns whether there is such a term.
     fn read_term(&mut self, store: &dyn Store) -> Result<bool> {
-        let storage = &self.table.storage;
+        let storage = &self.table.storage(store);
         if self.generation != Some(store.generation()) {
-            self.terms = storage.terms(store, 0, &self.from)?;
+            self.terms = storage.terms(0, &self.from)?;
             self.generation = Some(store.generation());
         }
-        if !self.terms.advance(storage, store)?
+        if !self.terms.advance(storage)?
             || self
                 .last
                 .as_deref()

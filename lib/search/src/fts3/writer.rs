@@ -155,21 +155,9 @@ impl TableWriter {
 
     fn remove_row(&mut self, store: &dyn Store, docid: i64, row: &[Value]) -> Result {
         if self.table.owns_content() {
-            store.delete(
-                &self.table.content,
-                KeyRange::prefix(&[ValueRef::Integer(docid)]),
-            )?;
-            let mut is_empty = true;
-            store.scan(
-                &self.table.docids,
-                KeyRange::ALL,
-                Direction::Ascending,
-                &mut |_| {
-                    is_empty = false;
-                    Ok(false)
-                },
-            )?;
-            if is_empty {
+            store.delete_row(&self.table.content, docid)?;
+            let remaining = store.first_rowid(&self.table.docids, Direction::Ascending)?;
+            if remaining.is_none() {
                 return self.clear(store);
             }
         }
@@ -221,9 +209,7 @@ impl TableWriter {
             *delta += sign * count.cast_signed();
         }
         match &self.table.docsize {
-            Some(docsize) if delete => {
-                store.delete(docsize, KeyRange::prefix(&[ValueRef::Integer(docid)]))
-            }
+            Some(docsize) if delete => store.delete_row(docsize, docid),
             Some(docsize) => write_counts(store, docsize, docid, &size.tokens),
             None => Ok(()),
         }
@@ -236,7 +222,7 @@ impl TableWriter {
         for relation in self.table.docsize.iter().chain(&self.table.stat) {
             store.delete(relation, KeyRange::ALL)?;
         }
-        self.table.storage.clear(store)
+        self.table.storage(store).clear()
     }
 
     fn run(&mut self, store: &dyn Store, command: Command, slicing: Slicing) -> Result<Written> {
@@ -304,9 +290,8 @@ impl Writer for TableWriter {
             return Ok(());
         }
         let table = &self.table;
-        table
-            .storage
-            .flush(store, &self.pending, command::automerge(table, store)?)?;
+        let threshold = command::automerge(table, store)?;
+        table.storage(store).flush(&self.pending, threshold)?;
         if let Some(stat) = &table.stat {
             let length = self.deltas.len();
             let mut totals =

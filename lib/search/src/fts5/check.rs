@@ -4,7 +4,7 @@ use super::config::Config;
 use super::options::Content;
 use super::{Fts5, sizes};
 use crate::content::for_each_row;
-use crate::{Direction, Error, KeyRange, Result, Store, Value};
+use crate::{Direction, KeyRange, Result, Store, Value, ensure};
 
 /// Checks a table. External content is compared only on request, because an application may index a part of it.
 pub(super) fn verify(table: &Fts5, store: &dyn Store, compare_external: bool) -> Result {
@@ -27,23 +27,19 @@ pub(super) fn verify(table: &Fts5, store: &dyn Store, compare_external: bool) ->
             *total += size;
         }
         match &table.docsize {
-            Some(docsize) => require(sizes::read(store, docsize, rowid, counted.len())? == counted),
+            Some(docsize) => ensure(sizes::read(store, docsize, rowid, counted.len())? == counted),
             None => Ok(()),
         }
     })?;
     let totals = table.index.totals(store)?;
-    require(totals.rows == rows && totals.tokens == tokens)?;
+    ensure(totals.rows == rows && totals.tokens == tokens)?;
     if let Some(docsize) = &table.docsize {
         let mut sized_rows = 0;
         store.scan(docsize, KeyRange::ALL, Direction::Ascending, &mut |_| {
             sized_rows += 1;
             Ok(sized_rows <= rows)
         })?;
-        require(sized_rows == rows)?;
+        ensure(sized_rows == rows)?;
     }
     table.index.check(store, Some(checksum))
-}
-
-fn require(condition: bool) -> Result {
-    condition.then_some(()).ok_or(Error::Corrupt)
 }

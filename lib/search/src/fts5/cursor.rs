@@ -204,15 +204,9 @@ impl Cursor for Fts5Cursor {
 }
 
 fn resolve(rank: Option<&Rank>) -> Result<(Function, Vec<ValueRef<'_>>)> {
-    let Some(Rank {
-        function,
-        arguments,
-    }) = rank
-    else {
+    let Some(rank) = rank else {
         return Ok((Function::Bm25, Vec::new()));
     };
-    Ok((
-        Function::named(function)?,
-        arguments.iter().map(Value::as_ref).collect(),
-    ))
+    let arguments = rank.arguments.iter().map(Value::as_ref);
+    Ok((Function::named(&rank.function)?, arguments.collect()))
 }

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
 use super::index::{Position, Reader};
-use super::query::{Expression, Matcher};
+use super::query::{Expression, Matcher, PhraseVisitor};
 use crate::content::RowidRange;
 use crate::{Direction, Result, Store, Value, metering};
 
@@ -176,11 +176,7 @@ impl Ranking {
     }
 
     /// Visits, in order, the phrases that contribute to the match of the current row.
-    pub fn visit_phrases(
-        &mut self,
-        store: &dyn Store,
-        visit: &mut dyn FnMut(usize, &[Position]) -> Result,
-    ) -> Result {
+    pub fn visit_phrases(&mut self, store: &dyn Store, visit: PhraseVisitor<'_>) -> Result {
         while self.batch.front().is_some_and(|it| it.phrases.is_none()) {
             self.collect_phrases(store)?;
         }

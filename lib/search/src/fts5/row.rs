@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::index::{Detail, Position};
-use super::query::{Instance, Matcher, Phrase};
+use super::query::{Instance, Matcher, Phrase, PhraseVisitor};
 use super::ranking::Ranking;
 use super::sizes::{self, Lengths};
 use super::{Fts5, truncate_token};
@@ -134,11 +134,7 @@ impl Row {
     }
 
     /// Visits the number and the positions of each phrase that contributes to the match.
-    pub fn visit_phrases(
-        &mut self,
-        store: &dyn Store,
-        visit: &mut dyn FnMut(usize, &[Position]) -> Result,
-    ) -> Result {
+    pub fn visit_phrases(&mut self, store: &dyn Store, visit: PhraseVisitor<'_>) -> Result {
         if self.table.options.detail == Detail::Full {
             return self.visit_indexed_phrases(store, visit);
         }
@@ -177,11 +173,7 @@ impl Row {
         Ok(())
     }
 
-    fn visit_indexed_phrases(
-        &mut self,
-        store: &dyn Store,
-        visit: &mut dyn FnMut(usize, &[Position]) -> Result,
-    ) -> Result {
+    fn visit_indexed_phrases(&mut self, store: &dyn Store, visit: PhraseVisitor<'_>) -> Result {
         match &mut self.plan {
             Plan::Scan(_) => Ok(()),
             Plan::Match(matcher) => matcher.visit_phrases(store, visit),

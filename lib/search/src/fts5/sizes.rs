@@ -10,14 +10,6 @@ const LOOKUP_COST: usize = 8;
 const FIRST_BATCH: usize = 32;
 const LARGEST_BATCH: usize = 1024;
 
-pub(super) fn encode(sizes: &[i64]) -> Vec<u8> {
-    let mut blob = Vec::new();
-    for size in sizes {
-        varint::write(&mut blob, size.cast_unsigned());
-    }
-    blob
-}
-
 /// Emits the counts of a `%_docsize` row, or returns `None` if the row is damaged.
 fn decode(row: &[ValueRef<'_>], columns: usize, mut emit: impl FnMut(i64)) -> Option<()> {
     let mut blob = match *row.get(1)? {
@@ -38,17 +30,10 @@ pub(super) fn read(
     rowid: i64,
     columns: usize,
 ) -> Result<Vec<i64>> {
-    let (key, mut sizes, mut found) = ([ValueRef::Integer(rowid)], Vec::new(), None);
-    store.scan(
-        docsize,
-        KeyRange::prefix(&key),
-        Direction::Ascending,
-        &mut |row| {
-            found = decode(row, columns, |size| sizes.push(size));
-            Ok(false)
-        },
-    )?;
-    found.map(|()| sizes).ok_or(Error::Corrupt)
+    let mut sizes = Vec::new();
+    let read = |row: &[ValueRef<'_>]| Ok(decode(row, columns, |size| sizes.push(size)));
+    let found = store.find(docsize, rowid, read)?;
+    found.flatten().map(|()| sizes).ok_or(Error::Corrupt)
 }
 
 /// Reads the total token counts of a query's rows.

@@ -11,9 +11,10 @@ use super::options::{Content, Field, Options};
 use super::writer::Fts5Writer;
 use super::{check, functions, truncate_token};
 use crate::content::RowidRange;
+use crate::table::index_problems;
 use crate::{
-    Column, Cursor, Definition, Error, Operator, Order, Query, Relation, Result, Role, Shadow,
-    Store, Support, Table, Target, Value, ValueRef, Writer,
+    Column, Cursor, Definition, Operator, Order, Query, Relation, Result, Role, Shadow, Store,
+    Support, Table, Target, Value, ValueRef, Writer,
 };
 
 #[derive(Debug)]
@@ -90,6 +91,13 @@ impl Fts5 {
         }))
     }
 
+    /// Returns `%_content`, if the table has one.
+    pub(super) fn own_content(&self) -> Option<&Arc<Relation>> {
+        self.content
+            .as_ref()
+            .filter(|_| self.options.owns_content())
+    }
+
     /// Returns a value for each declared column, or `None` if the content table lacks the row.
     pub(super) fn read_row(&self, store: &dyn Store, rowid: i64) -> Result<Option<Vec<Value>>> {
         let stored = match &self.content {
@@ -157,9 +165,7 @@ impl Table for Fts5 {
             "idx",
             "(segid, term, pgno, PRIMARY KEY(segid, term)) WITHOUT ROWID",
         );
-        if self.options.owns_content()
-            && let Some(content) = &self.content
-        {
+        if let Some(content) = self.own_content() {
             let columns = content.columns.join(", ");
             add("content", &format!("(id INTEGER PRIMARY KEY, {columns})"));
         }
@@ -218,15 +224,7 @@ impl Table for Fts5 {
     }
 
     fn check(&self, store: &dyn Store) -> Result<Vec<String>> {
-        let index = format!(
-            "inverted index for FTS5 table {}.{}",
-            self.schema, self.name
-        );
-        match check::verify(self, store, false) {
-            Ok(()) => Ok(Vec::new()),
-            Err(Error::Corrupt) => Ok(vec![format!("malformed {index}")]),
-            Err(Error::Invalid(why)) => Ok(vec![format!("unable to validate the {index}: {why}")]),
-            Err(error) => Err(error),
-        }
+        let checked = check::verify(self, store, false);
+        index_problems(5, &self.schema, &self.name, checked)
     }
 }

@@ -9,9 +9,9 @@ use super::index::{Detail, Position, Terms};
 use super::query::{column_of, offset_of};
 use super::{Fts5, truncate_token};
 use crate::definition::unquote;
+use crate::listing::{Source, listing};
 use crate::{
-    Column, Cursor, Definition, Error, Operator, Order, Query, Result, Role, Shadow, Store,
-    Support, Table, Target, Value, ValueRef, Writer, metering,
+    Cursor, Definition, Error, Operator, Query, Result, Store, Table, Value, ValueRef, metering,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +28,6 @@ pub(crate) struct Vocab {
     /// The name of the FTS5 table, which need not exist until a query runs.
     table: String,
     kind: Kind,
-    columns: Vec<Column>,
 }
 
 impl Vocab {
@@ -49,18 +48,13 @@ impl Vocab {
                 )));
             }
         };
-        let columns = names.iter().map(|&name| Column {
-            name: name.to_owned(),
-            declared_type: String::new(),
-            hidden: false,
-            role: Role::Data,
-        });
-        Ok(Arc::new(Self {
+        let table = unquote(table);
+        let source = Self {
             schema,
-            table: unquote(table),
+            table,
             kind,
-            columns: columns.collect(),
-        }))
+        };
+        Ok(listing(source, names, &[]))
     }
 
     fn source(&self, store: &dyn Store) -> Result<Arc<Fts5>> {
@@ -71,32 +65,8 @@ impl Vocab {
     }
 }
 
-impl Table for Vocab {
-    fn columns(&self) -> &[Column] {
-        &self.columns
-    }
-
-    fn shadows(&self) -> Vec<Shadow> {
-        Vec::new()
-    }
-
-    fn initialize(&self, _store: &dyn Store, _page_size: usize) -> Result {
-        Ok(())
-    }
-
-    fn support(&self, target: Target, operator: Operator) -> Support {
-        match (target, operator) {
-            (_, Operator::Match | Operator::Like | Operator::Glob) => Support::None,
-            (Target::Column(0), _) => Support::Narrows,
-            _ => Support::None,
-        }
-    }
-
-    fn can_order(&self, _order: Order) -> bool {
-        false
-    }
-
-    fn search(self: Arc<Self>, store: &dyn Store, query: &Query<'_>) -> Result<Box<dyn Cursor>> {
+impl Source for Vocab {
+    fn search(&self, store: &dyn Store, query: &Query<'_>) -> Result<Box<dyn Cursor>> {
         let (mut first, mut last) = ("", None);
         for constraint in query.constraints {
             let bound = match constraint.value {
@@ -130,14 +100,6 @@ impl Table for Vocab {
             records: Vec::new(),
             rowid: 0,
         }))
-    }
-
-    fn writer(self: Arc<Self>) -> Option<Box<dyn Writer>> {
-        None
-    }
-
-    fn check(&self, _store: &dyn Store) -> Result<Vec<String>> {
-        Ok(Vec::new())
     }
 }
 

@@ -14,6 +14,7 @@ use crate::limits::check_length;
 use crate::pending::part_count;
 use crate::{
     Change, Error, KeyRange, OnConflict, Result, Slicing, Store, Value, ValueRef, Writer, Written,
+    varint,
 };
 
 pub(super) struct Fts5Writer {
@@ -148,10 +149,8 @@ impl Fts5Writer {
     }
 
     fn put_content(&self, store: &dyn Store, rowid: i64, values: &[ValueRef<'_>]) -> Result {
-        let Fts5 {
-            options, content, ..
-        } = &*self.table;
-        let Some(content) = content.as_ref().filter(|_| options.owns_content()) else {
+        let options = &self.table.options;
+        let Some(content) = self.table.own_content() else {
             return Ok(());
         };
         let stored = options
@@ -165,14 +164,9 @@ impl Fts5Writer {
     }
 
     fn delete_shadow_rows(&self, store: &dyn Store, rowid: i64) -> Result {
-        let key = [ValueRef::Integer(rowid)];
-        let content = self
-            .table
-            .content
-            .iter()
-            .filter(|_| self.table.options.owns_content());
+        let content = self.table.own_content().into_iter();
         let mut relations = content.chain(&self.table.docsize);
-        relations.try_for_each(|relation| store.delete(relation, KeyRange::prefix(&key)))
+        relations.try_for_each(|relation| store.delete_row(relation, rowid))
     }
 
     /// Adds a row to the index and to `%_docsize`.
@@ -181,7 +175,7 @@ impl Fts5Writer {
         let Some(docsize) = &self.table.docsize else {
             return Ok(());
         };
-        let blob = sizes::encode(&sizes);
+        let blob = varint::encode(&sizes);
         let (rowid, sizes) = (ValueRef::Integer(rowid), ValueRef::Blob(&blob));
         if !self.table.options.contentless_delete {
             return store.put(docsize, &[rowid, sizes]);

@@ -8,7 +8,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use super::node::{Layout, Node};
-use crate::{Direction, Error, KeyRange, Relation, Result, Store, Value, ValueRef};
+use crate::{Direction, Error, Relation, Result, Store, Value, ValueRef};
 
 /// The columns of a shadow row after its key.
 pub(super) trait Record: Clone {
@@ -24,10 +24,7 @@ impl Record for Node {
 
     fn write(&self, store: &dyn Store, relation: &Arc<Relation>, key: i64) -> Result {
         store.reserve(self.size)?;
-        store.put(
-            relation,
-            &[ValueRef::Integer(key), ValueRef::Blob(&self.encode()?)],
-        )
+        store.put_blob(relation, key, &self.encode()?)
     }
 
     fn heap_size(&self) -> usize {
@@ -164,16 +161,7 @@ impl<R: Record> Cache<R> {
         if let Some(ceiling) = self.ceiling {
             return Ok(ceiling);
         }
-        let mut stored = None;
-        store.scan(
-            &self.relation,
-            KeyRange::ALL,
-            Direction::Descending,
-            &mut |row| {
-                stored = row.first().map(|key| key.to_integer());
-                Ok(false)
-            },
-        )?;
+        let stored = store.first_rowid(&self.relation, Direction::Descending)?;
         let largest = self.dirty.iter().copied().chain(stored).max();
         Ok(*self.ceiling.insert(largest.unwrap_or(0)))
     }
@@ -217,9 +205,7 @@ impl<R: Record> Cache<R> {
             let slot = self.slots.get_mut(&key).ok_or(Error::Corrupt)?;
             match &slot.record {
                 Some(record) => record.write(store, &self.relation, key)?,
-                None => {
-                    store.delete(&self.relation, KeyRange::prefix(&[ValueRef::Integer(key)]))?
-                }
+                None => store.delete_row(&self.relation, key)?,
             }
             if slot.changed_by.take() != Some(self.statement) {
                 self.undo.push((key, slot.record.clone()));

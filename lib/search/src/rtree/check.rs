@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::geometry::Interval;
 use super::node::{MAX_DEPTH, Node, ROOT, header};
 use super::{RTree, lookup, mapping};
-use crate::{Direction, Error, KeyRange, Relation, Result, Store};
+use crate::{Direction, KeyRange, Relation, Result, Store, ensure};
 
 const MAX_PROBLEMS: usize = 100;
 
@@ -75,9 +75,7 @@ impl Checker<'_> {
 
     /// Recurses at most [`MAX_DEPTH`] times.
     fn subtree(&mut self, number: i64, node: &Node, height: u16, enclosing: &[Interval]) -> Result {
-        if node.size != self.node_size {
-            return Err(Error::Corrupt);
-        }
+        ensure(node.size == self.node_size)?;
         for (index, (id, bounds)) in node.cells().enumerate() {
             self.store.charge(20)?;
             for (dimension, &[low, high]) in bounds.iter().enumerate() {

@@ -11,7 +11,7 @@ use super::filter::Filter;
 use super::geometry::{Bounds, Interval};
 use super::node::{Node, ROOT};
 use super::{RTree, lookup, mapping};
-use crate::{Cursor, Error, Result, Store, Value, ValueRef, metering};
+use crate::{Cursor, Error, Result, Store, Value, ValueRef, ensure, metering};
 
 /// A cursor that has returned more rows than this cannot continue after a write, like any cursor in SQLite.
 const MAX_RETURNED: usize = 1 << 22;
@@ -50,9 +50,9 @@ impl Traversal {
                 (root.tree_depth()?, root)
             } else if let Some((number, height)) = self.pending.pop() {
                 let node = read_node(table, store, number)?;
-                if number == ROOT || !self.visited.insert(number) || Some(node.size) != self.size {
-                    return Err(Error::Corrupt);
-                }
+                ensure(
+                    number != ROOT && self.visited.insert(number) && Some(node.size) == self.size,
+                )?;
                 (height, node)
             } else {
                 return Ok(None);
@@ -158,9 +158,7 @@ impl BoxCursor {
             }
         }
         metering::sort_by(store, &mut rowids, &|a: &i64, b: &i64| b.cmp(a))?;
-        if rowids.array_windows().any(|[a, b]| a == b) {
-            return Err(Error::Corrupt);
-        }
+        ensure(rowids.array_windows().all(|[a, b]| a != b))?;
         self.state = State::LookingUp { rowids, next_batch };
         Ok(())
     }

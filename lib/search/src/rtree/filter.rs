@@ -3,6 +3,7 @@
 use std::cmp::Ordering::{Equal, Greater, Less};
 
 use super::geometry::Interval;
+use crate::content::exact_integer;
 use crate::{Constraint, Error, Operator, Result, Target, ValueRef};
 
 #[derive(Debug, Default)]
@@ -59,12 +60,6 @@ impl Filter {
                 .is_some_and(|it| low <= it[1] && it[0] <= high)
         })
     }
-}
-
-/// Returns the integer that equals a value under numeric affinity.
-pub(super) fn exact_integer(value: ValueRef<'_>) -> Option<i64> {
-    let value = value.numeric();
-    Some(value.to_integer()).filter(|&it| value.compare(ValueRef::Integer(it)).is_eq())
 }
 
 /// Returns the doubles `x` for which `x operator value` holds, if there are any.

@@ -23,8 +23,8 @@ use node::{Layout, Node, ROOT};
 
 use crate::definition::quote;
 use crate::{
-    Column, Cursor, Definition, Direction, Error, KeyRange, Operator, Order, Query, Relation,
-    Result, Shadow, Store, Support, Table, Target, ValueRef, Writer,
+    Column, Cursor, Definition, Error, Operator, Order, Query, Relation, Result, Shadow, Store,
+    Support, Table, Target, ValueRef, Writer,
 };
 
 /// An R*Tree. [`Table::check`] returns the lines of `rtreecheck()`.
@@ -89,10 +89,7 @@ impl Table for RTree {
 
     fn initialize(&self, store: &dyn Store, page_size: usize) -> Result {
         let root = Node::new(self.layout, self.layout.node_size(page_size)).encode()?;
-        store.put(
-            &self.nodes,
-            &[ValueRef::Integer(ROOT), ValueRef::Blob(&root)],
-        )
+        store.put_blob(&self.nodes, ROOT, &root)
     }
 
     fn support(&self, target: Target, operator: Operator) -> Support {
@@ -131,24 +128,14 @@ fn lookup<T>(
     key: i64,
     mut read: impl FnMut(ValueRef<'_>, &[ValueRef<'_>]) -> Result<T>,
 ) -> Result<Option<T>> {
-    let mut found = None;
-    let key = [ValueRef::Integer(key)];
-    store.scan(
-        relation,
-        KeyRange::prefix(&key),
-        Direction::Ascending,
-        &mut |row| {
-            let [_, first, rest @ ..] = row else {
-                return Err(Error::Corrupt);
-            };
-            // A decoded node is twice as large.
-            store
-                .reserve(2 * first.payload() + rest.iter().map(|it| it.payload()).sum::<usize>())?;
-            found = Some(read(*first, rest)?);
-            Ok(false)
-        },
-    )?;
-    Ok(found)
+    store.find(relation, key, |row| {
+        let [_, first, rest @ ..] = row else {
+            return Err(Error::Corrupt);
+        };
+        // A decoded node is twice as large.
+        store.reserve(2 * first.payload() + rest.iter().map(|it| it.payload()).sum::<usize>())?;
+        read(*first, rest)
+    })
 }
 
 /// Returns the node that `%_rowid` or `%_parent` maps a key to.

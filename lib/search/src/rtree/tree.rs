@@ -7,7 +7,7 @@ use super::RTree;
 use super::cache::{Cache, Mapping};
 use super::geometry::{Interval, contains, enlarge, least_enlarged};
 use super::node::{Layout, MAX_DEPTH, Node, ROOT};
-use crate::{Error, Result, Store, Value};
+use crate::{Error, Result, Store, Value, ensure};
 
 /// The work of examining one node.
 const NODE_WORK: usize = 20;
@@ -102,9 +102,7 @@ impl Tree {
     ) -> Result<&Node> {
         store.charge(NODE_WORK)?;
         let node = self.nodes.require(store, number)?;
-        if node.size != size || path.contains(&number) {
-            return Err(Error::Corrupt);
-        }
+        ensure(node.size == size && !path.contains(&number))?;
         path.push(number);
         Ok(node)
     }
@@ -161,13 +159,12 @@ impl Tree {
                     .find_mut(number)?
                     .copy_from_slice(&first.bounds());
                 self.nodes.set(number, Some(first));
-            } else if height < MAX_DEPTH {
+            } else {
+                ensure(height < MAX_DEPTH)?;
                 let mut root = Node::new(self.layout, first.size);
                 root.depth = height + 1;
                 self.nodes.set(ROOT, Some(root));
                 self.attach(store, ROOT, first, height)?;
-            } else {
-                return Err(Error::Corrupt);
             }
             self.attach(store, parent, second, height)?;
             height += 1;

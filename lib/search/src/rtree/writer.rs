@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::RTree;
 use super::geometry::Bounds;
 use super::tree::Tree;
+use crate::content::to_rowid;
 use crate::{Change, Error, OnConflict, Result, Store, Value, ValueRef, Writer, Written};
 
 /// The cache sizes in bytes above which the writer flushes. They hold about 130,000 boxes and 57,000 rowids.
@@ -136,16 +137,6 @@ impl BoxWriter {
     }
 }
 
-/// Applies integer affinity to an explicit `rowid`.
-fn explicit_rowid(value: ValueRef<'_>) -> Result<ValueRef<'static>> {
-    match value {
-        ValueRef::Null => Ok(ValueRef::Null),
-        _ => super::filter::exact_integer(value)
-            .map(ValueRef::Integer)
-            .ok_or(Error::Mismatch),
-    }
-}
-
 impl Writer for BoxWriter {
     fn apply(&mut self, store: &dyn Store, change: &Change<'_>) -> Result<Written> {
         self.limit_memory(store)?;
@@ -157,13 +148,8 @@ impl Writer for BoxWriter {
                 ..
             } => {
                 let id = values.first().copied().filter(|it| *it != ValueRef::Null);
-                self.write(
-                    store,
-                    None,
-                    id.unwrap_or(explicit_rowid(rowid)?),
-                    values,
-                    on_conflict,
-                )?
+                let rowid = to_rowid(rowid)?.map_or(ValueRef::Null, ValueRef::Integer);
+                self.write(store, None, id.unwrap_or(rowid), values, on_conflict)?
             }
             Change::Update {
                 old_rowid,

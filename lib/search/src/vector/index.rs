@@ -84,24 +84,17 @@ impl ColumnType {
             )));
         }
         let vector = Vector::read(value)?;
-        let (reason, found, expected) = if vector.dimensions != self.dimensions {
-            (
-                "dimensions are different",
-                vector.dimensions,
-                self.dimensions,
-            )
-        } else if vector.kind != self.kind {
-            (
-                "vector type differs from column type",
-                vector.kind as usize,
-                self.kind as usize,
-            )
-        } else {
-            return Ok(vector);
+        let compare = |reason: &str, found: usize, expected: usize| match found == expected {
+            true => Ok(()),
+            false => Err(Error::invalid(format!(
+                "vector index({operation}): {reason}: {found} != {expected}"
+            ))),
         };
-        Err(Error::invalid(format!(
-            "vector index({operation}): {reason}: {found} != {expected}"
-        )))
+        let reason = "dimensions are different";
+        compare(reason, vector.dimensions, self.dimensions)?;
+        let reason = "vector type differs from column type";
+        compare(reason, vector.kind as usize, self.kind as usize)?;
+        Ok(vector)
     }
 }
 

@@ -7,7 +7,7 @@
 use super::Storage;
 use super::directory::Segment;
 use super::node::{Node, common_prefix};
-use crate::{Error, Result, Store, metering};
+use crate::{Error, Result, ensure, metering};
 
 /// The size of a node that fits into a page of 4 KiB. A leaf with a single term can be larger.
 const NODE_SIZE: usize = 4061;
@@ -28,8 +28,7 @@ impl Segment {
 }
 
 pub struct SegmentBuilder<'a> {
-    storage: &'a Storage,
-    store: &'a dyn Store,
+    storage: &'a Storage<'a>,
     first_leaf: i64,
     leaf: Node,
     leaf_block: i64,
@@ -42,12 +41,11 @@ pub struct SegmentBuilder<'a> {
 }
 
 impl<'a> SegmentBuilder<'a> {
-    pub fn new(storage: &'a Storage, store: &'a dyn Store) -> Result<Self> {
-        let last_used = storage.last_block(store)?;
+    pub fn new(storage: &'a Storage<'a>) -> Result<Self> {
+        let last_used = storage.last_block()?;
         last_used.checked_add(RESERVED_BLOCKS).ok_or(Error::Full)?;
         Ok(Self {
             storage,
-            store,
             first_leaf: last_used + 1,
             leaf: Node::new(0, 0),
             leaf_block: last_used + 1,
@@ -58,34 +56,29 @@ impl<'a> SegmentBuilder<'a> {
         })
     }
 
-    pub fn resume(storage: &'a Storage, store: &'a dyn Store, segment: &Segment) -> Result<Self> {
+    pub fn resume(storage: &'a Storage<'a>, segment: &Segment) -> Result<Self> {
         let range_start = |height: u8| {
             segment
                 .first_leaf
                 .saturating_add(i64::from(height) * STRIDE)
         };
-        let mut node = Node::parse(metering::copy(store, &segment.root)?)?;
+        let mut node = Node::parse(metering::copy(storage.store, &segment.root)?)?;
         let mut block = range_start(node.height);
         let mut edge = Vec::new();
         loop {
             let range = range_start(node.height)..range_start(node.height + 1);
-            if !range.contains(&block) || range.end >= segment.last_block {
-                return Err(Error::Corrupt);
-            }
+            ensure(range.contains(&block) && range.end < segment.last_block)?;
             while node.advance()? {}
             if node.height == 0 {
                 break;
             }
             let (child, height) = (node.child(), node.height - 1);
             edge.insert(0, (node, block));
-            (node, block) = (storage.read_node(store, child, height)?, child);
+            (node, block) = (storage.read_node(child, height)?, child);
         }
-        if block != segment.last_leaf || node.count == 0 {
-            return Err(Error::Corrupt);
-        }
+        ensure(block == segment.last_leaf && node.count > 0)?;
         Ok(Self {
             storage,
-            store,
             first_leaf: segment.first_leaf,
             size: (segment.size.saturating_neg() - node.bytes.len() as i64).max(0),
             leaf: node,
@@ -117,8 +110,8 @@ impl<'a> SegmentBuilder<'a> {
         }
         // The lengths are longer if the leaf is.
         let added = 2 * TERM_OVERHEAD + term.len() + doclist.len();
-        metering::grow(self.store, &mut self.leaf.bytes, added)?;
-        self.store.reserve(term.len())?;
+        metering::grow(self.storage.store, &mut self.leaf.bytes, added)?;
+        self.storage.store.reserve(term.len())?;
         self.leaf.push(term, doclist);
         self.is_leaf_stored = false;
         Ok(())
@@ -129,8 +122,7 @@ impl<'a> SegmentBuilder<'a> {
         if self.is_leaf_stored {
             return Ok(());
         }
-        self.storage
-            .write_block(self.store, self.leaf_block, &self.leaf.bytes)
+        self.storage.write_block(self.leaf_block, &self.leaf.bytes)
     }
 
     /// Links the leaf after the current one into the tree.
@@ -143,7 +135,7 @@ impl<'a> SegmentBuilder<'a> {
                 node.push(term, &[]);
                 return Ok(());
             }
-            self.storage.write_block(self.store, *block, &node.bytes)?;
+            self.storage.write_block(*block, &node.bytes)?;
             *node = Node::new(height, full_block + 1);
             full_block = *block;
             *block += 1;
@@ -177,13 +169,13 @@ impl<'a> SegmentBuilder<'a> {
             .map_or_else(|| Node::new(1, self.first_leaf), |(root, _)| root);
         let mut last_block = self.leaf_block;
         for (node, block) in &self.edge {
-            self.storage.write_block(self.store, *block, &node.bytes)?;
+            self.storage.write_block(*block, &node.bytes)?;
             last_block = *block;
         }
         let marker = self.first_leaf + (RESERVED_BLOCKS - 1);
         match (self.is_resumed, suspend) {
-            (false, true) => self.storage.write_block(self.store, marker, &[])?,
-            (true, false) => self.storage.delete_blocks(self.store, marker, marker)?,
+            (false, true) => self.storage.write_block(marker, &[])?,
+            (true, false) => self.storage.delete_blocks(marker, marker)?,
             _ => {}
         }
         Ok(Some(Segment {

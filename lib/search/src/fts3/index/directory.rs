@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::Storage;
 use crate::ValueRef::{Blob, Integer, Text};
-use crate::{Direction, Error, KeyRange, Result, Store, ValueRef, metering};
+use crate::{Direction, Error, KeyRange, Result, ValueRef, metering};
 
 /// The number of levels of an index.
 pub const LEVELS: i64 = 1024;
@@ -70,12 +70,13 @@ pub struct Directory {
 }
 
 impl Directory {
-    pub fn load(storage: &Storage, store: &dyn Store, index: u8) -> Result<Self> {
+    pub fn load(storage: &Storage<'_>, index: u8) -> Result<Self> {
+        let Storage { store, tables, .. } = *storage;
         let first_level = i64::from(index) * LEVELS;
         let levels = KeyRange::between(first_level, first_level + LEVELS - 1);
         let mut segments: Vec<Segment> = Vec::new();
         store.scan(
-            &storage.directory,
+            &tables.directory,
             levels,
             Direction::Ascending,
             &mut |row| {
@@ -106,7 +107,8 @@ impl Directory {
     }
 
     /// Writes the rows that changed. SQLite requires each level to be numbered from 0 without gaps.
-    pub fn save(self, storage: &Storage, store: &dyn Store) -> Result {
+    pub fn save(self, storage: &Storage<'_>) -> Result {
+        let Storage { store, tables, .. } = *storage;
         let mut obsolete = BTreeSet::from_iter(self.loaded_keys);
         let levels = self.segments.chunk_by(|a, b| a.level == b.level);
         for (idx, segment) in levels.flat_map(|level| (0..).zip(level)) {
@@ -123,11 +125,11 @@ impl Directory {
                     Text(&end),
                     Blob(&segment.root),
                 ];
-                store.put(&storage.directory, &row)?;
+                store.put(&tables.directory, &row)?;
             }
         }
         for key in obsolete {
-            store.delete(&storage.directory, KeyRange::prefix(&key.map(Integer)))?;
+            store.delete(&tables.directory, KeyRange::prefix(&key.map(Integer)))?;
         }
         Ok(())
     }

@@ -13,9 +13,10 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::content::orient;
 use crate::fts3::varint;
 use crate::metering::{self, STEP};
-use crate::{Direction, Error, Result, Store};
+use crate::{Direction, Error, Result, Store, ensure, required};
 
 /// The most bytes of a key and the end of its entry, or of a position and its column.
 const NUMBER_BYTES: usize = 11;
@@ -24,14 +25,6 @@ const NUMBER_BYTES: usize = 11;
 pub fn shared(store: &dyn Store, bytes: &[u8]) -> Result<Arc<[u8]>> {
     store.reserve(bytes.len())?;
     Ok(bytes.into())
-}
-
-/// Converts a docid to its key, or a key to its docid.
-pub fn orient(number: i64, direction: Direction) -> i64 {
-    match direction {
-        Direction::Ascending => number,
-        Direction::Descending => !number,
-    }
 }
 
 /// The place of a token in a row.
@@ -62,15 +55,11 @@ pub fn decode_positions(store: &dyn Store, bytes: &[u8], out: &mut Vec<Position>
     while at < bytes.len() {
         if let Some(distance) = read(&mut at)?.checked_sub(2) {
             position = position.after(distance);
-            if position.offset >= LIMIT {
-                return Err(Error::Corrupt);
-            }
+            ensure(position.offset < LIMIT)?;
             out.push(position);
         } else {
             let column = read(&mut at)?;
-            if column <= position.column {
-                return Err(Error::Corrupt);
-            }
+            ensure(column > position.column)?;
             position = Position { column, offset: 0 };
         }
     }
@@ -150,13 +139,10 @@ struct Source<B> {
 /// Returns the extent of the positions that begin at `start`. None of their bytes can be zero.
 #[inline]
 fn positions_at(bytes: &[u8], start: usize) -> Result<Range<usize>> {
-    match bytes
-        .get(start..)
-        .and_then(|rest| rest.iter().position(|&byte| byte == 0))
-    {
-        Some(length) => Ok(start..start + length),
-        None => Err(Error::Corrupt),
-    }
+    let length = required(bytes.get(start..))?
+        .iter()
+        .position(|&byte| byte == 0);
+    Ok(start..start + required(length)?)
 }
 
 impl<B: AsRef<[u8]>> Source<B> {
@@ -176,9 +162,7 @@ impl<B: AsRef<[u8]>> Source<B> {
             let key = self
                 .key
                 .wrapping_add_unsigned(varint::read(bytes, &mut at)?);
-            if key <= self.key {
-                return Err(Error::Corrupt);
-            }
+            ensure(key > self.key)?;
             (self.key, self.positions) = (key, positions_at(bytes, at)?);
         }
         Ok(true)

@@ -13,7 +13,7 @@ use super::directory::{Directory, LEVELS, Segment};
 use super::node::Node;
 use super::reader::{SegmentReader, Terms};
 use super::{Storage, doclist};
-use crate::{Error, Result, Store, metering};
+use crate::{Error, Result, ensure, metering};
 
 /// The work of merging a term of one input, and of opening and removing an input, in bytes of doclists.
 pub const TERM_COST: usize = 24;
@@ -61,8 +61,7 @@ fn choose(segments: &[Segment], threshold: usize) -> Option<Step> {
 
 /// Runs steps until its budget is spent.
 pub struct Merger<'a> {
-    pub storage: &'a Storage,
-    pub store: &'a dyn Store,
+    pub storage: &'a Storage<'a>,
     /// The remaining work, in bytes of input.
     pub budget: usize,
 }
@@ -92,14 +91,14 @@ impl Merger<'_> {
     }
 
     fn run(&mut self, directory: &mut Directory, step: Step) -> Result<Progress> {
-        let (storage, store) = (self.storage, self.store);
+        let storage = self.storage;
         let segments = &mut directory.segments;
         let (mut output, candidates, level) = match step {
-            Step::Start { inputs, level } => (SegmentBuilder::new(storage, store)?, inputs, level),
+            Step::Start { inputs, level } => (SegmentBuilder::new(storage)?, inputs, level),
             Step::Resume(at) => {
                 let segment = segments.remove(at);
                 (
-                    SegmentBuilder::resume(storage, store, &segment)?,
+                    SegmentBuilder::resume(storage, &segment)?,
                     at..segments.len(),
                     segment.level,
                 )
@@ -108,8 +107,7 @@ impl Merger<'_> {
         let mut terms = Terms::default();
         let mut inputs = candidates.start..candidates.start;
         for segment in segments.get(candidates).unwrap_or_default() {
-            let reader =
-                SegmentReader::seek(storage, store, segment, &[])?.ok_or(Error::Corrupt)?;
+            let reader = SegmentReader::seek(storage, segment, &[])?.ok_or(Error::Corrupt)?;
             if reader.leaf.term.as_slice() <= output.last_term() {
                 break;
             }
@@ -120,12 +118,12 @@ impl Merger<'_> {
         let is_complete = self.move_terms(&mut terms, &mut output, inputs.start > 0)?;
         for number in inputs.clone().rev() {
             self.budget = self.budget.saturating_sub(SEGMENT_COST);
-            metering::charge_bulk(store, segments.len())?;
+            metering::charge_bulk(storage.store, segments.len())?;
             let segment = segments.remove(number);
             match terms.unfinished(number) {
                 Some(reader) => segments.insert(number, self.truncate(segment, reader)?),
                 None if segment.first_leaf == 0 => {}
-                None => storage.delete_blocks(store, segment.first_leaf, segment.last_block)?,
+                None => storage.delete_blocks(segment.first_leaf, segment.last_block)?,
             }
         }
         let mut progress = Progress::Initial;
@@ -148,14 +146,13 @@ impl Merger<'_> {
         has_older: bool,
     ) -> Result<bool> {
         let mut merged = doclist::Builder::new(self.storage.direction);
-        while terms.advance(self.storage, self.store)? {
+        while terms.advance(self.storage)? {
             if self.budget == 0 {
                 return Ok(false);
             }
             merged.bytes.clear();
-            terms
-                .entries(self.storage.direction)?
-                .copy_to(self.store, &mut merged, has_older)?;
+            let entries = terms.entries(self.storage.direction)?;
+            entries.copy_to(self.storage.store, &mut merged, has_older)?;
             if !merged.bytes.is_empty() {
                 output.push(terms.term(), &merged.bytes)?;
             }
@@ -167,12 +164,13 @@ impl Merger<'_> {
 
     /// Removes the terms before the reader's. Interior nodes that become unreachable are deleted with the segment.
     fn truncate(&self, mut segment: Segment, reader: &SegmentReader) -> Result<Segment> {
-        let (storage, store, leaf) = (self.storage, self.store, &reader.leaf);
+        let (storage, leaf) = (self.storage, &reader.leaf);
         if reader.block == segment.first_leaf && leaf.count == 1 {
             return Ok(segment);
         }
         segment.stored_as = None;
-        store.reserve(leaf.bytes.len() + segment.root.len())?;
+        let bytes = leaf.bytes.len() + segment.root.len();
+        storage.store.reserve(bytes)?;
         if segment.first_leaf == 0 {
             segment.root = leaf.remainder(0);
             return Ok(segment);
@@ -181,18 +179,16 @@ impl Merger<'_> {
         let mut block = root.find_child(&leaf.term)?;
         segment.root = root.remainder(block);
         for height in (1..root.height).rev() {
-            let mut node = storage.read_node(store, block, height)?;
+            let mut node = storage.read_node(block, height)?;
             let child = node.find_child(&leaf.term)?;
-            storage.write_block(store, block, &node.remainder(child))?;
+            storage.write_block(block, &node.remainder(child))?;
             block = child;
         }
-        if block != reader.block {
-            return Err(Error::Corrupt);
-        }
+        ensure(block == reader.block)?;
         if leaf.count > 1 {
-            storage.write_block(store, block, &leaf.remainder(0))?;
+            storage.write_block(block, &leaf.remainder(0))?;
         }
-        storage.delete_blocks(store, segment.first_leaf, block - 1)?;
+        storage.delete_blocks(segment.first_leaf, block - 1)?;
         segment.first_leaf = block;
         Ok(segment)
     }

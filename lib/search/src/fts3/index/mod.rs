@@ -14,11 +14,12 @@ use std::sync::Arc;
 
 use self::builder::SegmentBuilder;
 pub use self::directory::Directory;
-use self::doclist::{Position, Union, orient, shared};
+use self::doclist::{Position, Union, shared};
 pub use self::merge::{Merger, Progress};
 use self::node::Node;
 use self::reader::SegmentReader;
 pub use self::reader::Terms;
+use crate::content::orient;
 use crate::pending::Pending;
 use crate::{Direction, Error, KeyRange, Relation, Result, Store, Value, ValueRef, metering};
 
@@ -29,16 +30,14 @@ const MERGE_FACTOR: usize = 2;
 
 /// The shadow tables of the indexes.
 #[derive(Debug)]
-pub struct Storage {
+pub struct Tables {
     directory: Arc<Relation>,
     blocks: Arc<Relation>,
     block_ids: Arc<Relation>,
-    /// The order of docids in doclists.
-    pub direction: Direction,
 }
 
-impl Storage {
-    pub fn new(schema: &str, table: &str, direction: Direction) -> Self {
+impl Tables {
+    pub fn new(schema: &str, table: &str) -> Self {
         let blocks = format!("{table}_segments");
         let columns = ["start_block", "leaves_end_block", "end_block", "root"];
         Self {
@@ -50,107 +49,93 @@ impl Storage {
             ),
             blocks: Relation::new(schema, &blocks, &["blockid"], ["block"]),
             block_ids: Relation::new(schema, &blocks, &["blockid"], None::<String>),
-            direction,
         }
     }
+}
 
-    fn read_node(&self, store: &dyn Store, block: i64, height: u8) -> Result<Node> {
-        let row = store.get(&self.blocks, &[ValueRef::Integer(block)])?;
+/// The shadow tables as one session sees them.
+pub struct Storage<'a> {
+    pub store: &'a dyn Store,
+    pub tables: &'a Tables,
+    /// The order of docids in doclists.
+    pub direction: Direction,
+}
+
+impl Storage<'_> {
+    fn read_node(&self, block: i64, height: u8) -> Result<Node> {
+        let key = [ValueRef::Integer(block)];
+        let row = self.store.get(&self.tables.blocks, &key)?;
         match row.and_then(|mut row| row.pop()) {
             Some(Value::Blob(bytes)) if bytes.first() == Some(&height) => {
-                store.charge(1 + bytes.len() / 16)?;
+                self.store.charge(1 + bytes.len() / 16)?;
                 Node::parse(bytes)
             }
             _ => Err(Error::Corrupt),
         }
     }
 
-    fn write_block(&self, store: &dyn Store, block: i64, bytes: &[u8]) -> Result {
-        store.charge(bytes.len() / 16)?;
-        store.put(
-            &self.blocks,
-            &[ValueRef::Integer(block), ValueRef::Blob(bytes)],
-        )
+    fn write_block(&self, block: i64, bytes: &[u8]) -> Result {
+        self.store.charge(bytes.len() / 16)?;
+        self.store.put_blob(&self.tables.blocks, block, bytes)
     }
 
-    fn delete_blocks(&self, store: &dyn Store, first: i64, last: i64) -> Result {
-        store.delete(&self.blocks, KeyRange::between(first, last))
+    fn delete_blocks(&self, first: i64, last: i64) -> Result {
+        self.store
+            .delete(&self.tables.blocks, KeyRange::between(first, last))
     }
 
     /// Returns the largest block ID, or 0.
-    fn last_block(&self, store: &dyn Store) -> Result<i64> {
-        let mut last = 0;
-        store.scan(
-            &self.block_ids,
-            KeyRange::ALL,
-            Direction::Descending,
-            &mut |row| {
-                last = row.first().map_or(0, |it| it.to_integer().max(0));
-                Ok(false)
-            },
-        )?;
-        Ok(last)
+    fn last_block(&self) -> Result<i64> {
+        let ids = &self.tables.block_ids;
+        let last = self.store.first_rowid(ids, Direction::Descending)?;
+        Ok(last.unwrap_or(0).max(0))
     }
 
     /// Deletes all segments.
-    pub fn clear(&self, store: &dyn Store) -> Result {
-        store.delete(&self.blocks, KeyRange::ALL)?;
-        store.delete(&self.directory, KeyRange::ALL)
+    pub fn clear(&self) -> Result {
+        self.store.delete(&self.tables.blocks, KeyRange::ALL)?;
+        self.store.delete(&self.tables.directory, KeyRange::ALL)
     }
 
     /// Opens an index before its first term that is at least `from`.
-    pub fn terms(&self, store: &dyn Store, index: u8, from: &[u8]) -> Result<Terms> {
-        Terms::open(
-            self,
-            store,
-            &Directory::load(self, store, index)?.segments,
-            from,
-        )
+    pub fn terms(&self, index: u8, from: &[u8]) -> Result<Terms> {
+        Terms::open(self, &Directory::load(self, index)?.segments, from)
     }
 
     /// Returns the doclists of a term, from oldest to newest.
-    pub fn look_up(
-        &self,
-        store: &dyn Store,
-        directory: &Directory,
-        term: &[u8],
-    ) -> Result<Vec<Arc<[u8]>>> {
+    pub fn look_up(&self, directory: &Directory, term: &[u8]) -> Result<Vec<Arc<[u8]>>> {
         let mut doclists = Vec::new();
         for segment in &directory.segments {
-            let mut leaf = SegmentReader::open(self, store, segment, term)?.leaf;
+            let mut leaf = SegmentReader::open(self, segment, term)?.leaf;
             while leaf.advance()? && leaf.term.as_slice() < term {
-                metering::charge_bulk(store, leaf.term.len())?;
+                metering::charge_bulk(self.store, leaf.term.len())?;
             }
             if leaf.term == term {
-                doclists.push(shared(store, leaf.doclist())?);
+                doclists.push(shared(self.store, leaf.doclist())?);
             }
         }
         Ok(doclists)
     }
 
     /// Returns one doclist for all terms that begin with `prefix`.
-    pub fn look_up_prefix(
-        &self,
-        store: &dyn Store,
-        directory: &Directory,
-        prefix: &[u8],
-    ) -> Result<Arc<[u8]>> {
-        let mut terms = Terms::open(self, store, &directory.segments, prefix)?;
+    pub fn look_up_prefix(&self, directory: &Directory, prefix: &[u8]) -> Result<Arc<[u8]>> {
+        let mut terms = Terms::open(self, &directory.segments, prefix)?;
         let mut union = Union::new(self.direction);
-        while terms.advance(self, store)? && terms.term().starts_with(prefix) {
-            union.add(store, terms.entries(self.direction)?)?;
+        while terms.advance(self)? && terms.term().starts_with(prefix) {
+            union.add(self.store, terms.entries(self.direction)?)?;
         }
-        shared(store, &union.finish(store)?)
+        shared(self.store, &union.finish(self.store)?)
     }
 
     /// Adds a segment to each index that has postings, and does some merging of levels with `threshold` segments.
-    pub fn flush(&self, store: &dyn Store, pending: &Pending, threshold: usize) -> Result {
+    pub fn flush(&self, pending: &Pending, threshold: usize) -> Result {
+        let store = self.store;
         let sorted = pending.sorted(store)?;
         let mut terms = sorted.terms().peekable();
         let mut doclist = doclist::Builder::new(self.direction);
         let mut entries = Vec::new();
         while let Some(&([index, ..], _)) = terms.peek() {
-            let mut builder = SegmentBuilder::new(self, store)?;
+            let mut builder = SegmentBuilder::new(self)?;
             let mut written = 0;
             while let Some(([_, term @ ..], postings)) =
                 terms.next_if(|(key, _)| key.first() == Some(index))
@@ -172,7 +157,7 @@ impl Storage {
                 builder.push(term, &doclist.bytes)?;
                 written += term.len() + doclist.bytes.len() + merge::TERM_COST;
             }
-            let mut directory = Directory::load(self, store, *index)?;
+            let mut directory = Directory::load(self, *index)?;
             if let Some(segment) = builder.finish(0, false)? {
                 directory.insert(directory.segments.len(), segment);
             }
@@ -181,11 +166,10 @@ impl Storage {
                 .saturating_add(MERGE_BUDGET);
             Merger {
                 storage: self,
-                store,
                 budget,
             }
             .merge_levels(&mut directory, threshold)?;
-            directory.save(self, store)?;
+            directory.save(self)?;
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::directory::Segment;
 use super::node::Node;
 use super::{Storage, doclist};
-use crate::{Direction, Error, Result, Store, metering};
+use crate::{Direction, Result, ensure, metering};
 
 /// A cursor on the leaves of a segment.
 pub struct SegmentReader {
@@ -17,22 +17,16 @@ pub struct SegmentReader {
 
 impl SegmentReader {
     /// Opens the leaf that covers `term`, before its first term.
-    pub fn open(
-        storage: &Storage,
-        store: &dyn Store,
-        segment: &Segment,
-        term: &[u8],
-    ) -> Result<Self> {
+    pub fn open(storage: &Storage<'_>, segment: &Segment, term: &[u8]) -> Result<Self> {
+        let store = storage.store;
         store.charge(1 + segment.root.len() / 16)?;
         store.reserve(size_of::<Self>() + segment.root.len())?;
         let (mut node, mut block) = (Node::parse(segment.root.clone())?, 0);
         while node.height > 0 {
             block = node.find_child(term)?;
-            node = storage.read_node(store, block, node.height - 1)?;
+            node = storage.read_node(block, node.height - 1)?;
         }
-        if !(segment.first_leaf..=segment.last_leaf).contains(&block) {
-            return Err(Error::Corrupt);
-        }
+        ensure((segment.first_leaf..=segment.last_leaf).contains(&block))?;
         Ok(Self {
             leaf: node,
             block,
@@ -41,14 +35,9 @@ impl SegmentReader {
     }
 
     /// Opens a segment at its first term that is at least `term`, if there is one.
-    pub fn seek(
-        storage: &Storage,
-        store: &dyn Store,
-        segment: &Segment,
-        term: &[u8],
-    ) -> Result<Option<Self>> {
-        let mut reader = Self::open(storage, store, segment, term)?;
-        while reader.advance(storage, store)? {
+    pub fn seek(storage: &Storage<'_>, segment: &Segment, term: &[u8]) -> Result<Option<Self>> {
+        let mut reader = Self::open(storage, segment, term)?;
+        while reader.advance(storage)? {
             if reader.leaf.term.as_slice() >= term {
                 return Ok(Some(reader));
             }
@@ -56,14 +45,14 @@ impl SegmentReader {
         Ok(None)
     }
 
-    fn advance(&mut self, storage: &Storage, store: &dyn Store) -> Result<bool> {
-        metering::charge_bulk(store, self.leaf.term.len())?;
+    fn advance(&mut self, storage: &Storage<'_>) -> Result<bool> {
+        metering::charge_bulk(storage.store, self.leaf.term.len())?;
         while !self.leaf.advance()? {
             if self.block == self.last_leaf {
                 return Ok(false);
             }
             self.block += 1;
-            self.leaf = storage.read_node(store, self.block, 0)?;
+            self.leaf = storage.read_node(self.block, 0)?;
         }
         Ok(true)
     }
@@ -84,15 +73,10 @@ pub struct Terms {
 
 impl Terms {
     /// Opens segments before their first term that is at least `from`.
-    pub fn open(
-        storage: &Storage,
-        store: &dyn Store,
-        segments: &[Segment],
-        from: &[u8],
-    ) -> Result<Self> {
+    pub fn open(storage: &Storage<'_>, segments: &[Segment], from: &[u8]) -> Result<Self> {
         let mut terms = Self::default();
         for (number, segment) in segments.iter().enumerate() {
-            if let Some(reader) = SegmentReader::seek(storage, store, segment, from)? {
+            if let Some(reader) = SegmentReader::seek(storage, segment, from)? {
                 terms.add((Box::new(reader), number));
             }
         }
@@ -109,15 +93,14 @@ impl Terms {
     }
 
     /// Moves to the next term, and returns whether there is one.
-    pub fn advance(&mut self, storage: &Storage, store: &dyn Store) -> Result<bool> {
+    pub fn advance(&mut self, storage: &Storage<'_>) -> Result<bool> {
+        let store = storage.store;
         store.charge(self.current * (2 + self.term.len() / 64))?;
         for _ in 0..std::mem::take(&mut self.current) {
             if let Some((mut reader, number)) = self.queue.pop_front()
-                && reader.advance(storage, store)?
+                && reader.advance(storage)?
             {
-                if reader.leaf.term <= self.term {
-                    return Err(Error::Corrupt);
-                }
+                ensure(reader.leaf.term > self.term)?;
                 self.add((reader, number));
             }
         }

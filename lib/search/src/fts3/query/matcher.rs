@@ -9,7 +9,7 @@ use super::parser::{Expression, Node};
 use super::phrase::{Loader, PhraseCursor, apply_near};
 use crate::fts3::Fts3;
 use crate::fts3::index::doclist::Position;
-use crate::{Direction, Error, Result, Store, metering};
+use crate::{Direction, Result, Store, metering, required};
 
 /// The matches of a phrase in the current row.
 pub struct Hits<'a> {
@@ -244,9 +244,7 @@ impl Frequency {
     pub fn count_row(columns: &mut [Self], positions: &[Position]) -> Result {
         let mut previous = None;
         for position in positions {
-            let Some(count) = columns.get_mut(position.column as usize) else {
-                return Err(Error::Corrupt);
-            };
+            let count = required(columns.get_mut(position.column as usize))?;
             count.hits += 1;
             count.rows += u64::from(previous.replace(position.column) != previous);
         }

@@ -1,8 +1,9 @@
 //! `matchinfo()`: statistics for ranking, as 32-bit integers in the machine's byte order.
 
-use super::{Frequency, Hits, Matcher, check_result_size};
+use super::{Frequency, Hits, Matcher};
 use crate::fts3::index::doclist::Position;
 use crate::fts3::{Fts3, TOTALS, read_counts};
+use crate::limits::check_result_size;
 use crate::{Error, Result, Store, Value, metering};
 
 /// The values that are the same for all rows of a query. Each is empty until it is needed.

@@ -18,16 +18,6 @@ pub use self::snippet::Snippet;
 use crate::tokenize::Tokenizer;
 use crate::{Error, Result, Store};
 
-/// The limit on the result of a function, which is SQLite's default limit on a value.
-const MAX_RESULT_BYTES: usize = 1_000_000_000;
-
-fn check_result_size(bytes: usize) -> Result {
-    match bytes {
-        ..=MAX_RESULT_BYTES => Ok(()),
-        _ => Err(Error::invalid("string or blob too big")),
-    }
-}
-
 /// Visits tokens until `visit` returns false.
 pub fn visit_tokens(
     tokenizer: &Tokenizer,

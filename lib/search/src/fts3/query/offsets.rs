@@ -2,9 +2,10 @@
 
 use std::fmt::Write;
 
-use super::{Hits, check_result_size, visit_tokens};
+use super::{Hits, visit_tokens};
 use crate::fts3::Fts3;
-use crate::{Error, Result, Store, Value, metering};
+use crate::limits::check_result_size;
+use crate::{Result, Store, Value, ensure, metering};
 
 /// The least bytes that a token takes in the result.
 const ENTRY_BYTES: usize = "0 0 0 1 ".len();
@@ -54,9 +55,7 @@ pub fn offsets(
             offset += 1;
             Ok(wanted.peek().is_some())
         })?;
-        if is_strict && wanted.peek().is_some() {
-            return Err(Error::Corrupt);
-        }
+        ensure(!is_strict || wanted.peek().is_none())?;
     }
     Ok(out.pop().map_or(Value::Null, |_| Value::Text(out)))
 }

@@ -56,18 +56,18 @@ impl<'a> Loader<'a> {
     }
 
     fn read(&mut self, term: &Term) -> Result<Vec<Doclist>> {
-        let (storage, store) = (&self.table.storage, self.store);
+        let (storage, store) = (&self.table.storage(self.store), self.store);
         let mut prefixes = self.table.options.prefixes.iter();
         let index = prefixes
             .find(|it| term.is_prefix && it.1 == term.text.len())
             .map_or(0, |it| it.0);
         let directory = match self.directories.entry(index) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Directory::load(storage, store, index)?),
+            Entry::Vacant(entry) => entry.insert(Directory::load(storage, index)?),
         };
         let mut doclists = match term.is_prefix && index == 0 {
-            true => vec![storage.look_up_prefix(store, directory, &term.text)?],
-            false => storage.look_up(store, directory, &term.text)?,
+            true => vec![storage.look_up_prefix(directory, &term.text)?],
+            false => storage.look_up(directory, &term.text)?,
         };
         if self.direction != storage.direction {
             for doclist in &mut doclists {

@@ -6,9 +6,10 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::{Hits, check_result_size, token_ranges};
+use super::{Hits, token_ranges};
 use crate::fts3::index::doclist::Position;
 use crate::fts3::{Fts3, text_value, until_nul};
+use crate::limits::check_result_size;
 use crate::{Error, Result, Store, Value, ValueRef, metering};
 
 const MAX_FRAGMENTS: u32 = 4;

@@ -4,7 +4,7 @@
 
 use crate::fts5::query::{Matcher, column_of};
 use crate::fts5::row::Row;
-use crate::{Error, Result, Store, Value, ValueRef, metering};
+use crate::{Result, Store, Value, ValueRef, ensure, metering};
 
 const K1: f64 = 1.2;
 const B: f64 = 0.75;
@@ -20,9 +20,7 @@ pub(super) struct Statistics {
 impl Statistics {
     pub fn read(store: &dyn Store, row: &Row) -> Result<Self> {
         let totals = row.table.index.totals(store)?;
-        if totals.rows <= 0 {
-            return Err(Error::Corrupt);
-        }
+        ensure(totals.rows > 0)?;
         let rows = totals.rows as f64;
         let reader = row.table.index.reader(store)?;
         let idf = row.phrases.iter().map(|phrase| {

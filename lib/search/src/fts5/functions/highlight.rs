@@ -4,14 +4,8 @@ use std::ops::Range;
 
 use crate::fts5::query::{Instance, column_of, offset_of};
 use crate::fts5::row::Row;
-use crate::{Error, Result, Store, Value, ValueRef, metering};
-
-/// SQLite's limit of the length of a value.
-const MAX_LENGTH: usize = 1_000_000_000;
-
-fn too_big() -> Error {
-    Error::invalid("string or blob too big")
-}
+use crate::limits::{check_result_size, too_big};
+use crate::{Result, Store, Value, ValueRef, metering};
 
 pub(super) fn highlight(
     store: &dyn Store,
@@ -128,9 +122,7 @@ impl Passage {
             .len()
             .saturating_mul(open.len() + close.len())
             .saturating_add(bytes.len());
-        if length > MAX_LENGTH {
-            return Err(too_big());
-        }
+        check_result_size(length)?;
         store.charge(length / 64)?;
         store.reserve(length)?;
         let mut output = String::with_capacity(length);

@@ -2,12 +2,12 @@
 
 use std::ops::Bound;
 
+use super::Settings;
 use super::doclist_index::{self, Child};
 use super::leaf::{Flags, Leaf, LeafBuilder, common_prefix};
 use super::storage::{MAX_PAGE, Separator, Storage, leaf_id};
 use super::structure::Segment;
-use super::{Settings, ensure, required};
-use crate::{Direction, Result, metering};
+use crate::{Direction, Result, ensure, metering, required};
 
 /// The usual room for the numbers of a term or an entry. A leaf may exceed the page size slightly.
 const OVERHEAD: usize = 6;

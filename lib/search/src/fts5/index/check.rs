@@ -13,9 +13,9 @@ use super::positions::{self, Position, position};
 use super::storage::{Separator, Storage};
 use super::structure::{Segment, Structure};
 use super::union::Scan;
-use super::{Detail, Index, MAIN_INDEX, ensure, required, tombstones};
+use super::{Detail, Index, MAIN_INDEX, tombstones};
 use crate::pending::hash;
-use crate::{Direction, Result, Store};
+use crate::{Direction, Result, Store, ensure, required};
 
 /// The sum over the tokens that an index should contain.
 #[derive(Debug)]

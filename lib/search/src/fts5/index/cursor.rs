@@ -12,8 +12,7 @@ use super::leaf::{Entry, Leaf, TermOffset, common_prefix};
 use super::storage::{Storage, leaf_id};
 use super::structure::Segment;
 use super::tombstones::Tombstones;
-use super::{ensure, required};
-use crate::{Direction, Result, metering};
+use crate::{Direction, Result, ensure, metering, required};
 
 /// The most bytes and leaves that a cursor reads ahead.
 const READ_AHEAD: (usize, u32) = (32 << 10, 16);

@@ -8,9 +8,9 @@
 //! listed, but the nodes of each height are numbered from its page number. After a secure delete by SQLite, a leaf's
 //! first rowid may be larger than listed, or missing.
 
+use super::read_u31;
 use super::storage::{MAX_HEIGHT, MAX_PAGE, Storage, doclist_index_id};
-use super::{ensure, read_u31, required};
-use crate::{Error, Result, metering, varint};
+use crate::{Error, Result, ensure, metering, required, varint};
 
 /// The number of further leaves from which a doclist gets an index.
 const MIN_LEAVES: u32 = 4;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use super::Settings;
 use super::cursor::{Cursor, Source};
 use super::doclist_index::{self, Child};
 use super::leaf::{Leaf, LeafBuilder, OVERFLOW};
 use super::storage::{Separator, Storage, leaf_id};
 use super::structure::Segment;
-use super::{Settings, required};
-use crate::Result;
+use crate::{Result, required};
 
 /// Keeps only the items of a leaf whose offsets are accepted, and returns the new leaf.
 fn rewrite(

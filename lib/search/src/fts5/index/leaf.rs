@@ -11,8 +11,8 @@
 //! unless an entry precedes the first term. A rowid is relative to the previous one of the same doclist and leaf.
 
 use super::storage::{Storage, leaf_id};
-use super::{Detail, ensure, read_u31, required};
-use crate::{Result, varint};
+use super::{Detail, read_u31};
+use crate::{Result, ensure, required, varint};
 
 const HEADER: usize = 4;
 

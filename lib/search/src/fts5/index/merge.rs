@@ -9,8 +9,8 @@ use super::cursor::Source;
 use super::storage::Storage;
 use super::structure::{Segment, Structure};
 use super::union::Scan;
-use super::{Settings, edit, required, tombstones};
-use crate::Result;
+use super::{Settings, edit, tombstones};
+use crate::{Result, required};
 
 /// The cost of writing a leaf with its separator, and of deleting both later.
 const LEAF_COST: i64 = 4000;

@@ -36,7 +36,7 @@ pub(crate) use positions::Position;
 pub(crate) use reader::{Doclist, Reader, Terms};
 pub(crate) use writer::IndexWriter;
 
-use crate::{Error, Result, Store, varint};
+use crate::{Result, Store, required, varint};
 use storage::{Storage, TOTALS, Tables};
 use structure::Structure;
 
@@ -119,11 +119,8 @@ pub(crate) struct Totals {
 
 impl Totals {
     fn write(&self, storage: &Storage<'_>) -> Result {
-        let mut bytes = Vec::new();
-        for value in [&self.rows].into_iter().chain(&self.tokens) {
-            varint::write(&mut bytes, value.cast_unsigned());
-        }
-        storage.write(TOTALS, &bytes)
+        let counts = [&self.rows].into_iter().chain(&self.tokens);
+        storage.write(TOTALS, &varint::encode(counts))
     }
 }
 
@@ -162,25 +159,6 @@ impl Index {
             .map(|_| next())
             .collect::<Result<_>>()?;
         Ok(Totals { rows, tokens })
-    }
-}
-
-/// Reports corruption unless the condition holds.
-#[inline]
-fn ensure(condition: bool) -> Result {
-    if condition {
-        Ok(())
-    } else {
-        Err(Error::Corrupt)
-    }
-}
-
-/// Reports corruption if a value is missing. Unlike `ok_or`, it has no error to drop in inner loops.
-#[inline]
-fn required<T>(value: Option<T>) -> Result<T> {
-    match value {
-        Some(value) => Ok(value),
-        None => Err(Error::Corrupt),
     }
 }
 

@@ -4,9 +4,9 @@
 //! offsets start from zero again. With `detail=column`, column numbers take the place of offsets.
 
 use super::storage::Storage;
-use super::{Detail, ensure, read_u31, required};
+use super::{Detail, read_u31};
 use crate::pending::Occurrence;
-use crate::{Result, metering, varint};
+use crate::{Result, ensure, metering, required, varint};
 
 /// The column of a token in the upper 32 bits, and its offset in the lower ones (zero with `detail=column`).
 pub(crate) type Position = u64;

@@ -5,10 +5,10 @@
 
 use super::cursor::Source;
 use super::positions::{self, Position};
-use super::required;
 use super::storage::Storage;
-use super::union::{Scan, orient};
-use crate::{Direction, Result, Store, metering};
+use super::union::Scan;
+use crate::content::orient;
+use crate::{Direction, Result, Store, metering, required};
 
 /// The largest and the smallest size of the buffer in bytes. Unit tests use small ones to get several windows.
 const CAPACITY: usize = if cfg!(test) { 2 << 10 } else { 16 << 20 };
@@ -67,10 +67,8 @@ impl Window {
         usual_capacity: usize,
     ) -> Result<Self> {
         let mut window = Self {
-            items: Vec::new(),
-            positions: Vec::new(),
-            current: 0,
             last,
+            ..Self::default()
         };
         let mut capacity = usual_capacity;
         let mut scan = Scan::open(storage, sources, prefix)?;

@@ -10,9 +10,9 @@ use super::cursor::Source;
 use super::positions::{self, Position};
 use super::prefix::{Window, capacity_among};
 use super::structure::Structure;
-use super::union::{Scan, Union, orient};
+use super::union::{Scan, Union};
 use super::{Index, MAIN_INDEX};
-use crate::content::RowidRange;
+use crate::content::{RowidRange, orient};
 use crate::{Direction, Result, Store};
 
 /// The segments of an index, as a query sees them.
@@ -81,10 +81,7 @@ impl Reader {
         direction: Direction,
         range: RowidRange,
     ) -> Result<Doclist> {
-        let (first, last) = match direction {
-            Direction::Ascending => (range.first, range.last),
-            Direction::Descending => (!range.last, !range.first),
-        };
+        let (first, last) = range.keys(direction);
         let mut prefixes = self.index.0.layout.prefixes_of(token);
         let index = prefixes
             .find(|(_, part)| prefix && part.len() == token.len())

@@ -8,9 +8,9 @@ use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use super::{Layout, ensure, required};
+use super::Layout;
 use crate::ValueRef::{Blob, Integer, Text};
-use crate::{Direction, Error, KeyRange, Relation, Result, Store, metering};
+use crate::{Direction, Error, KeyRange, Relation, Result, Store, ensure, metering, required};
 
 pub(super) const TOTALS: i64 = 1;
 pub(super) const STRUCTURE: i64 = 10;
@@ -162,24 +162,21 @@ impl Storage<'_> {
             Direction::Ascending => range.lower = start.map(Blob),
             Direction::Descending => range.upper = start.map(Blob),
         }
-        let mut found = None;
-        self.store
-            .scan(&self.tables.separators, range, direction, &mut |row| {
-                let (key, value) = match *row {
-                    [_, Blob(key), Integer(value)] => (metering::copy(self.store, key)?, value),
-                    // Some tools dump the empty blob as an empty string.
-                    [_, Text(""), Integer(value)] => (Vec::new(), value),
-                    _ => return Err(Error::Corrupt),
-                };
-                let value = required(u32::try_from(value).ok())?;
-                found = Some(Separator {
-                    key,
-                    page: value >> 1,
-                    indexed: value & 1 == 1,
-                });
-                Ok(false)
-            })?;
-        Ok(found)
+        let Self { store, tables } = *self;
+        store.first(&tables.separators, range, direction, |row| {
+            let (key, value) = match *row {
+                [_, Blob(key), Integer(value)] => (metering::copy(store, key)?, value),
+                // Some tools dump the empty blob as an empty string.
+                [_, Text(""), Integer(value)] => (Vec::new(), value),
+                _ => return Err(Error::Corrupt),
+            };
+            let value = required(u32::try_from(value).ok())?;
+            Ok(Separator {
+                key,
+                page: value >> 1,
+                indexed: value & 1 == 1,
+            })
+        })
     }
 
     /// Returns the separator of the only leaf on which the term can start.

@@ -15,9 +15,9 @@
 
 use std::sync::atomic::Ordering;
 
+use super::read_u31;
 use super::storage::{STRUCTURE, Storage};
-use super::{ensure, read_u31, required};
-use crate::{Error, Result, varint};
+use crate::{Error, Result, ensure, required, varint};
 
 pub(super) const MAX_SEGMENTS: u16 = 2000;
 const ORIGINS_MARKER: &[u8] = &[0xff, 0, 0, 1];

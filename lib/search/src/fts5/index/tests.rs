@@ -6,12 +6,11 @@ use std::collections::BTreeMap;
 use fastrand::Rng;
 
 use super::positions::position;
-use super::union::orient;
 use super::*;
 use crate::Direction::{self, Ascending, Descending};
-use crate::content::RowidRange;
+use crate::content::{RowidRange, orient};
 use crate::memory::MemoryStore;
-use crate::{Slicing, Value};
+use crate::{Error, Slicing, Value};
 
 type Tokens = Vec<(u32, u32, Vec<u8>)>;
 

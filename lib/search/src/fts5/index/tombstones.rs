@@ -14,8 +14,7 @@ use std::sync::{Mutex, PoisonError};
 
 use super::storage::{MAX_PAGE, Storage, tombstone_id};
 use super::structure::Segment;
-use super::{ensure, required};
-use crate::Result;
+use crate::{Result, ensure, required};
 
 const HEADER: usize = 8;
 const MIN_SLOTS: usize = 32;

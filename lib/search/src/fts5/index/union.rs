@@ -4,18 +4,9 @@
 //! usually stays there at the cost of one comparison.
 
 use super::cursor::{Cursor, Source};
-use super::required;
 use super::storage::Storage;
-use crate::{Direction, Result, metering};
-
-/// Maps a rowid to a key that ascends in the direction, or such a key back to its rowid.
-#[inline]
-pub(super) fn orient(value: i64, direction: Direction) -> i64 {
-    match direction {
-        Direction::Ascending => value,
-        Direction::Descending => !value,
-    }
-}
+use crate::content::orient;
+use crate::{Direction, Result, metering, required};
 
 /// The newest entry of a term for each rowid, including delete markers. Keys are rowids after [`orient`].
 #[derive(Debug)]

@@ -5,9 +5,9 @@ use super::leaf::Flags;
 use super::policy::Merger;
 use super::storage::{STRUCTURE, Storage, TOTALS};
 use super::structure::{Segment, Structure};
-use super::{Index, MAIN_INDEX, Settings, Totals, edit, positions, required, tombstones};
+use super::{Index, MAIN_INDEX, Settings, Totals, edit, positions, tombstones};
 use crate::pending::{Pending, Sorted};
-use crate::{Error, Result, Slicing, Store, metering};
+use crate::{Error, Result, Slicing, Store, metering, required};
 
 /// Changes an index within one transaction, with the statement semantics of [`Writer`](crate::Writer).
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::positions::{Occurrences, column_of, offset_of, retain_followed, retain_near};
 use super::{Expression, Phrase};
-use crate::content::RowidRange;
+use crate::content::{RowidRange, orient};
 use crate::fts5::index::{Doclist, Position, Reader};
 use crate::{Direction, Result, Store, metering};
 
@@ -19,7 +19,7 @@ use crate::{Direction, Result, Store, metering};
 const MANY_TERMS: usize = 32;
 
 /// Receives the number of a phrase, and the positions at which it starts.
-type PhraseVisitor<'a> = &'a mut dyn FnMut(usize, &[Position]) -> Result;
+pub(in crate::fts5) type PhraseVisitor<'a> = &'a mut dyn FnMut(usize, &[Position]) -> Result;
 
 pub(in crate::fts5) struct Matcher {
     source: Source,
@@ -36,10 +36,7 @@ impl Matcher {
         range: RowidRange,
         direction: Direction,
     ) -> Result<Self> {
-        let (first_key, last_key) = match direction {
-            Direction::Ascending => (range.first, range.last),
-            Direction::Descending => (!range.last, !range.first),
-        };
+        let (first_key, last_key) = range.keys(direction);
         let mut counts = Counts::default();
         let root = Node::new(store, expression, &mut counts)?;
         reader.share_among(counts.prefixes);
@@ -149,10 +146,7 @@ impl Source {
 
     /// Converts a rowid to a key, or a key to a rowid.
     fn convert(&self, number: i64) -> i64 {
-        match self.direction {
-            Direction::Ascending => number,
-            Direction::Descending => !number,
-        }
+        orient(number, self.direction)
     }
 }
 

@@ -7,7 +7,7 @@ mod positions;
 
 use std::sync::Arc;
 
-pub(super) use matcher::Matcher;
+pub(super) use matcher::{Matcher, PhraseVisitor};
 pub(super) use parser::parse;
 pub(super) use pattern::from_pattern;
 pub(super) use positions::{Instance, column_of, offset_of};
