@@ -2,14 +2,13 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
-use std::io::{Seek, Write};
+use std::io::BufWriter;
 use std::sync::Arc;
 
-use ferrolite_pager::ScratchPath;
 use ferrolite_pager::content::{
-    Builder, Content, Encoding, Kind, Sorter, Tree, TreeBuilder, Value, compare_keys, encode,
-    values,
+    Builder, Content, Encoding, Kind, Sorter, TreeBuilder, Value, compare_keys, encode, values,
 };
+use ferrolite_pager::{FileCursor, ScratchPath};
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::literal;
 use ferrolite_wal::backend::BackendFile;
@@ -27,31 +26,36 @@ const SORT_BYTES: usize = 64 << 20;
 /// The maximum number of invalid text values whose location is reported.
 const MAX_REPORTED_VALUES: usize = 5;
 
-/// Writes empty B-trees and returns their root pages.
-pub(super) fn empty<W: Write + Seek>(
+pub(super) type NewFile = Builder<BufWriter<FileCursor>>;
+pub(super) type NewTree<'a> = TreeBuilder<'a, BufWriter<FileCursor>>;
+
+/// Writes the B-trees of all objects and returns their root pages. `fill` adds the rows.
+pub(super) fn write_trees(
     plan: &Plan,
-    builder: &mut Builder<W>,
+    file: &mut NewFile,
+    mut fill: impl FnMut(&Object, &mut NewTree<'_>) -> Result<(), Stop>,
 ) -> Result<Vec<u32>, Stop> {
-    let mut roots = Vec::with_capacity(plan.objects.len());
-    for object in &plan.objects {
-        roots.push(match object.rows {
-            Rows::None => 0,
-            _ => builder.tree(object.tree()).finish()?,
-        });
-    }
-    Ok(roots)
+    let write = |object: &Object| {
+        if matches!(object.rows, Rows::None) {
+            return Ok(0);
+        }
+        let mut tree = file.tree(object.tree());
+        fill(object, &mut tree)?;
+        Ok(tree.finish()?)
+    };
+    plan.objects.iter().map(write).collect()
 }
 
 /// Writes all B-trees with their rows.
 pub(super) struct TreeCopier<'a> {
-    pub(super) content: &'a Content<'a>,
-    pub(super) plan: &'a Plan,
+    content: &'a Content<'a>,
+    plan: &'a Plan,
     /// The old schema format is in use, in which descending indexes may be stored ascending.
     is_old: bool,
     progress: &'a Progress,
     /// Spill files for the sorters, of which two may exist at a time.
     pub(super) spill: (Arc<dyn BackendFile>, Arc<dyn BackendFile>),
-    pub(super) texts: TextConverter,
+    texts: TextConverter,
     /// The indexes that the engine must rebuild.
     pub(super) to_rebuild: Vec<String>,
 }
@@ -83,37 +87,20 @@ impl<'a> TreeCopier<'a> {
                 lost: 0,
                 named: Vec::new(),
                 index: None,
+                record: Vec::new(),
             },
             to_rebuild: Vec::new(),
         })
     }
 
     /// Writes the B-trees of all objects and returns their root pages.
-    pub(super) fn all<W: Write + Seek>(
-        &mut self,
-        builder: &mut Builder<W>,
-    ) -> Result<Vec<u32>, Stop> {
-        let plan = self.plan;
-        let mut roots = Vec::with_capacity(plan.objects.len());
-        for object in &plan.objects {
-            roots.push(match object.rows {
-                Rows::None => 0,
-                _ => {
-                    let mut tree = builder.tree(object.tree());
-                    self.fill(object, &mut tree)?;
-                    tree.finish()?
-                }
-            });
-        }
+    pub(super) fn all(&mut self, file: &mut NewFile) -> Result<Vec<u32>, Stop> {
+        let roots = write_trees(self.plan, file, |object, tree| self.fill(object, tree))?;
         self.texts.check()?;
         Ok(roots)
     }
 
-    fn fill<W: Write + Seek>(
-        &mut self,
-        object: &Object,
-        to: &mut TreeBuilder<'_, W>,
-    ) -> Result<(), Stop> {
+    fn fill(&mut self, object: &Object, to: &mut NewTree<'_>) -> Result<(), Stop> {
         let order = self.plan.order(object).cloned().unwrap_or_default();
         // The engine cannot rebuild the index of a constraint.
         if self.changes_comparisons() && order.is_computed && object.sql.is_some() {
@@ -143,7 +130,7 @@ impl<'a> TreeCopier<'a> {
     }
 
     /// Copies records unchanged.
-    fn copy<W: Write + Seek>(&self, root: u32, to: &mut TreeBuilder<'_, W>) -> Result<(), Stop> {
+    fn copy(&self, root: u32, to: &mut NewTree<'_>) -> Result<(), Stop> {
         let mut tree = self.content.tree(root);
         while tree.advance()? {
             self.progress.step(self.content)?;
@@ -153,77 +140,56 @@ impl<'a> TreeCopier<'a> {
     }
 
     /// Copies the rows of a table and converts their text values.
-    fn rewrite<W: Write + Seek>(
-        &mut self,
-        object: &Object,
-        root: u32,
-        to: &mut TreeBuilder<'_, W>,
-    ) -> Result<(), Stop> {
-        let content = self.content;
-        let mut tree = content.tree(root);
-        let (mut old, mut new) = (Vec::new(), Vec::new());
-        while self.next(object, &mut tree, &mut old)? {
-            let values = values(&old).map_err(corrupt)?;
-            self.texts.encode(object, tree.row_id(), &values, &mut new);
-            to.push(tree.row_id(), &new)?;
-        }
-        Ok(())
+    fn rewrite(&mut self, object: &Object, root: u32, to: &mut NewTree<'_>) -> Result<(), Stop> {
+        self.for_each_record(object, root, |texts, row_id, values| {
+            Ok(to.push(row_id, texts.encode(object, row_id, values))?)
+        })
     }
 
     /// Writes the rows of a table in a different layout.
-    fn lay_out<W: Write + Seek>(
+    fn lay_out(
         &mut self,
         object: &Object,
         layout: &Layout,
-        to: &mut TreeBuilder<'_, W>,
+        to: &mut NewTree<'_>,
     ) -> Result<(), Stop> {
-        let content = self.content;
-        let mut tree = content.tree(layout.root);
-        let (mut old, mut new) = (Vec::new(), Vec::new());
         let mut number = 0;
-        while self.next(object, &mut tree, &mut old)? {
+        self.for_each_record(object, layout.root, |texts, row_id, values| {
             number += 1;
-            let values = values(&old).map_err(corrupt)?;
             // A row that predates a column has no value for that column or any later one.
             let kept: Vec<Value<'_>> = layout
                 .stored
                 .iter()
                 .map_while(|column| values.get((*layout.old.get(*column)?)?).copied())
                 .collect();
-            let row_id = tree.row_id().filter(|_| layout.keeps_row_ids);
-            self.texts.encode(object, row_id, &kept, &mut new);
-            to.push(Some(row_id.unwrap_or(number)), &new)?;
-        }
-        Ok(())
+            let row_id = row_id.filter(|_| layout.keeps_row_ids);
+            let record = texts.encode(object, row_id, &kept);
+            Ok(to.push(Some(row_id.unwrap_or(number)), record)?)
+        })
     }
 
     /// Writes the records of an index in the order that the engine expects.
-    fn sort<W: Write + Seek>(
+    fn sort(
         &mut self,
         object: &Object,
         order: &Order,
         root: u32,
-        to: &mut TreeBuilder<'_, W>,
+        to: &mut NewTree<'_>,
     ) -> Result<(), Stop> {
-        let content = self.content;
         let mut sorter = self.sorter(object, order, &self.spill.0)?;
-        let mut tree = content.tree(root);
-        let (mut old, mut new) = (Vec::new(), Vec::new());
-        while self.next(object, &mut tree, &mut old)? {
-            let values = values(&old).map_err(corrupt)?;
-            self.texts.encode(object, None, &values, &mut new);
-            sorter.push(&new)?;
-        }
+        self.for_each_record(object, root, |texts, _, values| {
+            Ok(sorter.push(texts.encode(object, None, values))?)
+        })?;
         self.write_sorted(object, order, sorter, to)
     }
 
     /// Builds the index of a constraint for a table whose rows are assigned rowids.
-    fn index<W: Write + Seek>(
+    fn index(
         &mut self,
         object: &Object,
         order: &Order,
         layout: &Layout,
-        to: &mut TreeBuilder<'_, W>,
+        to: &mut NewTree<'_>,
     ) -> Result<(), Stop> {
         let columns: Option<Vec<usize>> = order
             .positions
@@ -239,22 +205,17 @@ impl<'a> TreeCopier<'a> {
                 remedy: dump_remedy("that constraint (use CREATE UNIQUE INDEX instead)"),
             }));
         };
-        let content = self.content;
         let mut sorter = self.sorter(object, order, &self.spill.0)?;
-        let mut tree = content.tree(layout.root);
-        let (mut old, mut new) = (Vec::new(), Vec::new());
         let mut number = 0;
-        while self.next(object, &mut tree, &mut old)? {
+        self.for_each_record(object, layout.root, |texts, _, values| {
             number += 1;
-            let values = values(&old).map_err(corrupt)?;
             let mut entry: Vec<Value<'_>> = Vec::with_capacity(columns.len() + 1);
             for column in &columns {
                 entry.push(values.get(*column).copied().unwrap_or(Value::Null));
             }
             entry.push(Value::Integer(number));
-            self.texts.encode(object, None, &entry, &mut new);
-            sorter.push(&new)?;
-        }
+            Ok(sorter.push(texts.encode(object, None, &entry))?)
+        })?;
         self.write_sorted(object, order, sorter, to)
     }
 
@@ -287,12 +248,12 @@ impl<'a> TreeCopier<'a> {
         ))
     }
 
-    pub(super) fn write_sorted<W: Write + Seek>(
+    pub(super) fn write_sorted(
         &self,
         object: &Object,
         order: &Order,
         sorter: Sorter,
-        to: &mut TreeBuilder<'_, W>,
+        to: &mut NewTree<'_>,
     ) -> Result<(), Stop> {
         let mut last: Option<Vec<u8>> = None;
         let mut has_duplicate = false;
@@ -321,35 +282,35 @@ impl<'a> TreeCopier<'a> {
         }))
     }
 
-    /// Reads the next record of a B-tree.
-    pub(super) fn next(
+    /// Visits the rowid and the values of each record of the B-tree with this root page.
+    pub(super) fn for_each_record(
         &mut self,
         object: &Object,
-        tree: &mut Tree<'_>,
-        record: &mut Vec<u8>,
-    ) -> Result<bool, Stop> {
-        self.progress.step(self.content)?;
-        if !tree.advance()? {
-            return Ok(false);
+        root: u32,
+        mut visit: impl FnMut(&mut TextConverter, Option<i64>, &[Value<'_>]) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
+        let (mut tree, mut record) = (self.content.tree(root), Vec::new());
+        loop {
+            self.progress.step(self.content)?;
+            if !tree.advance()? {
+                return Ok(());
+            }
+            if tree.record_bytes() > MAX_ROW_BYTES {
+                return Err(Stop::Unsupported(Unsupported {
+                    object: format!("table {}{}", object.table, row(tree.row_id())),
+                    reason: format!(
+                        "this row has {} MiB, and at most {} MiB can be converted",
+                        tree.record_bytes() >> 20,
+                        MAX_ROW_BYTES >> 20
+                    ),
+                    remedy: "in a copy of the file, shorten or delete the row".to_owned(),
+                }));
+            }
+            tree.gather_into(MAX_ROW_BYTES, &mut record)?;
+            let values = values(&record).map_err(Error::io)?;
+            visit(&mut self.texts, tree.row_id(), &values)?;
         }
-        if tree.record_bytes() > MAX_ROW_BYTES {
-            return Err(Stop::Unsupported(Unsupported {
-                object: format!("table {}{}", object.table, row(tree.row_id())),
-                reason: format!(
-                    "this row has {} MiB, and at most {} MiB can be converted",
-                    tree.record_bytes() >> 20,
-                    MAX_ROW_BYTES >> 20
-                ),
-                remedy: "in a copy of the file, shorten or delete the row".to_owned(),
-            }));
-        }
-        tree.gather_into(MAX_ROW_BYTES, record)?;
-        Ok(true)
     }
-}
-
-pub(super) fn corrupt(why: &'static str) -> Stop {
-    Stop::Error(Error::io(why))
 }
 
 fn row(row_id: Option<i64>) -> String {
@@ -366,6 +327,8 @@ pub(super) struct TextConverter {
     named: Vec<String>,
     /// The first index with an invalid value.
     index: Option<String>,
+    /// The buffer for the last record.
+    record: Vec<u8>,
 }
 
 impl TextConverter {
@@ -380,12 +343,11 @@ impl TextConverter {
         object: &Object,
         row_id: Option<i64>,
         old: &[Value<'_>],
-        record: &mut Vec<u8>,
-    ) {
-        record.clear();
+    ) -> &[u8] {
+        self.record.clear();
         if !self.change() {
-            encode(old, record);
-            return;
+            encode(old, &mut self.record);
+            return &self.record;
         }
         let mut texts = Vec::new();
         for (position, value) in old.iter().enumerate() {
@@ -398,7 +360,8 @@ impl TextConverter {
             Value::Text(_) => Value::Text(texts.next().map_or(&[], |text| text.as_bytes())),
             other => *other,
         });
-        encode(&new.collect::<Vec<_>>(), record);
+        encode(&new.collect::<Vec<_>>(), &mut self.record);
+        &self.record
     }
 
     fn read<'t>(

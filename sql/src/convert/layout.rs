@@ -56,16 +56,8 @@ pub(super) fn table(
     let Some(sql) = entry.sql.as_deref() else {
         return Ok(None);
     };
-    let Ok((Some(Cmd::Stmt(Stmt::CreateTable { body, .. })), _)) = SqliteDialect.parse(sql) else {
+    let Some((columns, constraints)) = parse_table(sql) else {
         // The engine reports the error later.
-        return Ok(None);
-    };
-    let CreateTableBody::ColumnsAndConstraints {
-        columns,
-        constraints,
-        ..
-    } = body
-    else {
         return Ok(None);
     };
     let generated: Vec<_> = columns.iter().map(generated).collect();
@@ -104,16 +96,29 @@ pub(super) fn table(
     }))
 }
 
+/// Returns the columns and the constraints of a CREATE TABLE statement.
+pub(super) fn parse_table(sql: &str) -> Option<(Vec<ColumnDefinition>, Vec<NamedTableConstraint>)> {
+    let Cmd::Stmt(Stmt::CreateTable { body, .. }) = SqliteDialect.parse(sql).ok()?.0? else {
+        return None;
+    };
+    match body {
+        CreateTableBody::ColumnsAndConstraints {
+            columns,
+            constraints,
+            ..
+        } => Some((columns, constraints)),
+        CreateTableBody::AsSelect(_) => None,
+    }
+}
+
 fn generated(column: &ColumnDefinition) -> Option<GeneratedColumnType> {
-    let constraints = column.constraints.iter();
-    constraints
-        .filter_map(|constraint| match &constraint.constraint {
-            ColumnConstraint::Generated { typ, .. } => {
-                Some(typ.unwrap_or(GeneratedColumnType::Virtual))
-            }
-            _ => None,
-        })
-        .next()
+    let mut constraints = column.constraints.iter();
+    constraints.find_map(|it| match &it.constraint {
+        ColumnConstraint::Generated { typ, .. } => {
+            Some(typ.unwrap_or(GeneratedColumnType::Virtual))
+        }
+        _ => None,
+    })
 }
 
 /// Returns the primary key columns with their collations. A column that is listed twice appears once, unless the

@@ -248,7 +248,7 @@ impl<'c> Conversion<'c> {
             application_id: 0,
         };
         let mut builder = Builder::new(BufWriter::new(create(&self.to)?), page_size)?;
-        let roots = copy_btrees::empty(plan, &mut builder)?;
+        let roots = copy_btrees::write_trees(plan, &mut builder, |_, _| Ok(()))?;
         let out = builder.finish(plan.schema(&roots), &settings)?;
         out.into_inner()
             .map_err(std::io::IntoInnerError::into_error)?;

@@ -6,13 +6,12 @@
 //! key to find each rowid, and the result is sorted.
 
 use std::cmp::Ordering;
-use std::io::{Seek, Write};
 
-use ferrolite_pager::content::{Column, TreeBuilder, Value, compare, encode, values};
+use ferrolite_pager::content::{Column, Value, compare, encode, values};
 use ferrolite_sql_text::literal;
 
 use super::Stop;
-use super::copy_btrees::{TreeCopier, corrupt};
+use super::copy_btrees::{NewTree, TreeCopier};
 use super::layout::Layout;
 use super::plan::{Object, Order};
 use crate::import_check::Unsupported;
@@ -39,35 +38,27 @@ fn positions(layout: &Layout, index: &Order) -> Vec<usize> {
 
 impl TreeCopier<'_> {
     /// Writes an index from the entries of the old index with this root page.
-    pub(super) fn join<W: Write + Seek>(
+    pub(super) fn join(
         &mut self,
         object: &Object,
         order: &Order,
         layout: &Layout,
         root: u32,
-        to: &mut TreeBuilder<'_, W>,
+        to: &mut NewTree<'_>,
     ) -> Result<(), Stop> {
-        let content = self.content;
         let key = layout.key.len();
         let positions = positions(layout, order);
         let last = positions.iter().map(|position| position + 1).max();
         let len = last.unwrap_or(0).max(order.columns.len());
         let mut by_key = self.sorter(object, &Order::default(), &self.spill.1)?;
-        let (mut old, mut new) = (Vec::new(), Vec::new());
-
-        let mut tree = content.tree(layout.root);
         let mut number = 0;
-        while self.next(object, &mut tree, &mut old)? {
+        self.for_each_record(object, layout.root, |texts, _, values| {
             number += 1;
-            let values = values(&old).map_err(corrupt)?;
             let mut row: Vec<Value<'_>> = values.iter().take(key).copied().collect();
             row.extend([ROW, Value::Integer(number)]);
-            self.texts.encode(object, None, &row, &mut new);
-            by_key.push(&new)?;
-        }
-        let mut tree = content.tree(root);
-        while self.next(object, &mut tree, &mut old)? {
-            let values = values(&old).map_err(corrupt)?;
+            Ok(by_key.push(texts.encode(object, None, &row))?)
+        })?;
+        self.for_each_record(object, root, |texts, _, values| {
             if values.len() != len {
                 return Err(inconsistent_index(object));
             }
@@ -77,13 +68,12 @@ impl TreeCopier<'_> {
             let mut entry: Vec<Value<'_>> = named.copied().collect();
             entry.push(ENTRY);
             entry.extend(values.iter().take(order.columns.len()));
-            self.texts.encode(object, None, &entry, &mut new);
-            by_key.push(&new)?;
-        }
+            Ok(by_key.push(texts.encode(object, None, &entry))?)
+        })?;
 
         let mut sorter = self.sorter(object, order, &self.spill.0)?;
         let mut row: Option<(Vec<u8>, i64)> = None;
-        let mut strays = false;
+        let (mut new, mut strays) = (Vec::new(), false);
         by_key.finish(|record| {
             let values = values(record).unwrap_or_default();
             let (Some(named), Some(rest)) = (values.get(..key), values.get(key + 1..)) else {

@@ -15,11 +15,9 @@ use ferrolite_search::Definition;
 use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
 use ferrolite_sql_text::literal;
 use ferrolite_sql_text::virtual_table::{CONVERSION_NOTE, VirtualTable};
-use limbo_core::{Dialect as _, SqliteDialect};
-use turso_parser::ast::{Cmd, CreateTableBody, Stmt};
 
 use super::Stop;
-use super::layout::Layout;
+use super::layout::{Layout, parse_table};
 use super::plan::{Object, Rows};
 use crate::import_check::virtual_tables::{refusal, stored_text};
 
@@ -73,7 +71,7 @@ fn replacement(entry: &SchemaEntry, entries: &[SchemaEntry], reason: &str) -> Op
     let content = entries
         .iter()
         .find(|other| other.kind == "table" && other.name.eq_ignore_ascii_case(&content))?;
-    let kept = column_names(content)?;
+    let (kept, _) = parse_table(content.sql.as_deref()?)?;
     let given: Vec<String> = module
         .arguments
         .iter()
@@ -85,7 +83,7 @@ fn replacement(entry: &SchemaEntry, entries: &[SchemaEntry], reason: &str) -> Op
         .enumerate()
         .skip(1)
         .filter_map(|(position, kept)| {
-            let rest = kept.strip_prefix('c')?;
+            let rest = kept.col_name.as_str().strip_prefix('c')?;
             let digits = rest
                 .find(|c: char| !c.is_ascii_digit())
                 .unwrap_or(rest.len());
@@ -121,21 +119,6 @@ fn replacement(entry: &SchemaEntry, entries: &[SchemaEntry], reason: &str) -> Op
         )),
         rows: Rows::Table(Arc::new(layout)),
     })
-}
-
-fn column_names(entry: &SchemaEntry) -> Option<Vec<String>> {
-    match SqliteDialect.parse(entry.sql.as_deref()?).ok()?.0? {
-        Cmd::Stmt(Stmt::CreateTable {
-            body: CreateTableBody::ColumnsAndConstraints { columns, .. },
-            ..
-        }) => Some(
-            columns
-                .iter()
-                .map(|column| column.col_name.as_str().to_owned())
-                .collect(),
-        ),
-        _ => None,
-    }
 }
 
 /// Returns the column that an FTS5 argument names, or `None` if the argument is an option.

@@ -12,7 +12,7 @@ use ferrolite_sql_text::literal;
 use super::columns::Table;
 
 /// The changes to the columns of a table.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Steps {
     /// For each new column, the position of the old column, or `None` if it was added.
     pub(super) columns: Vec<Option<usize>>,
@@ -28,11 +28,7 @@ impl Steps {
             let mut columns = table.columns.iter();
             columns.any(|column| column.name.eq_ignore_ascii_case(name))
         };
-        let mut steps = Self {
-            columns: Vec::new(),
-            dropped: Vec::new(),
-            renamed: Vec::new(),
-        };
+        let mut steps = Self::default();
         let mut next = 0;
         for column in &new.columns {
             let is_kept = is_in(old, &column.name);

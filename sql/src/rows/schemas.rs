@@ -28,8 +28,8 @@ struct Pair<'c> {
 
 /// A table whose definition has changed, with the candidate explanations.
 struct Altered {
-    before: Arc<Table>,
-    after: Arc<Table>,
+    before: Rooted,
+    after: Rooted,
     guesses: Vec<Steps>,
 }
 
@@ -114,8 +114,8 @@ impl<'c, 't> Schemas<'c, 't> {
                 .has_row_ids(When::After, after.0)
                 .map_err(failed)?;
         Ok(has_rows.then_some(Altered {
-            before: before.1,
-            after: after.1,
+            before,
+            after,
             guesses,
         }))
     }
@@ -177,11 +177,8 @@ impl<'c, 't> Schemas<'c, 't> {
                 continue;
             };
             alters.push((pair, statements));
-            let root = |entry: &SchemaEntry| u32::try_from(entry.root).unwrap_or_default();
-            let before = Some((root(old), before));
-            let after = (root(new), after);
-            plan.tables
-                .push(Compared::new(before, after, Some(columns)));
+            let compared = Compared::new(Some(before), after, Some(columns));
+            plan.tables.push(compared);
         }
         let drops = gone.iter().map(|entry| dropped(Kind::Table, entry));
         plan.first.extend(drops);
