@@ -14,7 +14,7 @@ use ferrolite_sql_dialect::connections::connect;
 use ferrolite_sql_runtime::engine::io::from_view;
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::engine::write_lock::WriteLock;
-use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_wal::view::{FRAME_HEADER_BYTES, TakenTransaction};
 use limbo_core::{Connection, LimboError};
 
@@ -116,7 +116,7 @@ impl Applier {
         inserted?;
         ended.map_err(|error| self.database.explain(error))?;
         let taken = self.database.view().take();
-        Ok(taken.ok_or_else(|| missing("the engine has not taken a transaction"))?)
+        Ok(taken.ok_or_else(|| Error::io("the engine has not taken a transaction"))?)
     }
 
     fn begin(&self) -> Result<(), Error> {
@@ -191,8 +191,4 @@ impl<'c> FrameWriter<'c> {
         let inserted = self.connection.wal_insert_frame(self.frame_no, &self.frame);
         inserted.map(drop)
     }
-}
-
-fn missing(what: &str) -> Error {
-    Error::statement(code::IOERR, what)
 }

@@ -23,7 +23,7 @@ use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::engine::rowids::Reservations;
 use ferrolite_sql_runtime::engine::savepoints::{Savepoints, Writer};
 use ferrolite_sql_runtime::engine::write_lock::{WriteLock, WriteQueue};
-use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::value::ValueRef;
 use ferrolite_sql_runtime::virtual_tables::{State, module};
 use ferrolite_sql_schema::sqlite_sequence;
@@ -114,9 +114,8 @@ impl Database {
         file: Arc<PageFile>,
         view: Arc<WalView>,
     ) -> Result<Arc<Self>, Error> {
-        ensure_first_page(&file, view.page_size()).map_err(|error| {
-            Error::statement(code::IOERR, format!("creating the database file: {error}"))
-        })?;
+        ensure_first_page(&file, view.page_size())
+            .map_err(|error| Error::io(&format!("creating the database file: {error}")))?;
         let io = Arc::new(EngineIo::new(name.to_owned(), file, view, environment)?);
         let running = match Running::start(&io) {
             Err(error) if import_check::is_unrelated_to_schema(&error) => return Err(error),
@@ -346,9 +345,8 @@ impl Database {
         let done = result.wal_total_backfilled;
         let copied = self.io.backfill_unindexed(done);
         copied.map_err(|error| self.explain(error))?;
-        self.io.file.sync().map_err(|error| {
-            Error::statement(code::IOERR, format!("sync of the database file: {error}"))
-        })?;
+        let synced = self.io.file.sync();
+        synced.map_err(|error| Error::io(&format!("sync of the database file: {error}")))?;
         self.io.view.set_backfilled(done);
         Ok(done)
     }
@@ -369,55 +367,41 @@ impl Database {
             Ok(())
         };
         let shrunk = view.while_open(shrink).map_err(|_| Error::Closed)?;
-        shrunk.map_err(|error| {
-            Error::statement(
-                code::IOERR,
-                format!("truncating the database file: {error}"),
-            )
-        })
+        shrunk.map_err(|error| Error::io(&format!("truncating the database file: {error}")))
     }
 
     /// Returns whether the engine's cached schema no longer matches the database, so that no session can run a
     /// statement. A schema change that fails midway can cause this. Reopening the database resolves it.
     #[must_use]
     pub fn has_stale_schema(self: &Arc<Self>) -> bool {
-        let look = || {
-            let session = self.connect()?;
-            let Some(mut statement) = session.prepare("SELECT count(*) FROM sqlite_schema")? else {
-                return Ok(());
-            };
-            session.step(&mut statement).map(drop)
-        };
-        look().is_err_and(|error: Error| error.is_schema())
+        let counted = self.count("SELECT count(*) FROM sqlite_schema");
+        counted.is_err_and(|error| error.is_schema())
     }
 
     /// Returns the number of free pages, or 0 if it is unavailable. New data fills these pages before the file grows.
     #[must_use]
     pub fn free_pages(self: &Arc<Self>) -> u32 {
-        self.count_pages("PRAGMA freelist_count")
+        self.count("PRAGMA freelist_count").unwrap_or(0)
     }
 
     /// Returns the size of the pages that are not free, in bytes, or 0 if it is unavailable.
     #[must_use]
     pub fn used_bytes(self: &Arc<Self>) -> u64 {
-        let pages = self.count_pages("PRAGMA page_count");
+        let pages = self.count("PRAGMA page_count").unwrap_or(0);
         u64::from(pages.saturating_sub(self.free_pages())) * u64::from(self.view().page_size())
     }
 
-    /// Returns the result of a PRAGMA that counts pages, or 0 if it fails.
-    fn count_pages(self: &Arc<Self>, pragma: &str) -> u32 {
-        let count = || {
-            let session = self.connect()?;
-            let Some(mut statement) = session.prepare(pragma)? else {
-                return Ok(None);
-            };
-            session.step(&mut statement)?;
-            Ok::<_, Error>(match statement.row().next() {
-                Some(ValueRef::Integer(pages)) => u32::try_from(pages).ok(),
-                _ => None,
-            })
+    /// Runs a statement in a new session, and returns the count in its first row, or 0.
+    fn count(self: &Arc<Self>, sql: &str) -> Result<u32, Error> {
+        let session = self.connect()?;
+        let Some(mut statement) = session.prepare(sql)? else {
+            return Ok(0);
         };
-        count().ok().flatten().unwrap_or(0)
+        session.step(&mut statement)?;
+        Ok(match statement.row().next() {
+            Some(ValueRef::Integer(count)) => u32::try_from(count).unwrap_or(0),
+            _ => 0,
+        })
     }
 
     /// Closes the database for all its sessions. Nothing reads its file after this returns, and staged frames that were

@@ -44,12 +44,7 @@ impl Database {
         single(&session, "BEGIN")?;
         single(&session, "SELECT count(*) FROM sqlite_schema")?;
         let pages = single(&session, "PRAGMA page_count")?;
-        let pages = u32::try_from(pages)
-            .map_err(|_| Error::statement(code::CORRUPT, "the database has an invalid size"))?;
-        Ok(PageSnapshot {
-            from: From::Snapshot(Box::new(session)),
-            pages,
-        })
+        PageSnapshot::new(From::Snapshot(Box::new(session)), pages)
     }
 
     fn copy_of_file(self: &Arc<Self>) -> Result<PageSnapshot, Error> {
@@ -57,12 +52,7 @@ impl Database {
         let len = len.map_err(|_| Error::Closed)?;
         let len = len.map_err(|error| Error::io(&error.to_string()))?;
         let pages = len / u64::from(self.view().page_size());
-        let pages = u32::try_from(pages)
-            .map_err(|_| Error::statement(code::CORRUPT, "the database has an invalid size"))?;
-        Ok(PageSnapshot {
-            from: From::File(Arc::clone(self)),
-            pages,
-        })
+        PageSnapshot::new(From::File(Arc::clone(self)), pages)
     }
 }
 
@@ -79,6 +69,12 @@ fn single(session: &Session, sql: &str) -> Result<i64, Error> {
 }
 
 impl PageSnapshot {
+    fn new(from: From, pages: impl TryInto<u32>) -> Result<Self, Error> {
+        let invalid = |_| Error::statement(code::CORRUPT, "the database has an invalid size");
+        let pages = pages.try_into().map_err(invalid)?;
+        Ok(Self { from, pages })
+    }
+
     /// Returns the number of pages.
     #[must_use]
     pub fn pages(&self) -> u32 {

@@ -34,10 +34,7 @@ enum ImplicitDelete {
 impl Session {
     /// Returns the table whose rows must be deleted before the statement drops it, and whether that table is temporary.
     pub(super) fn to_be_emptied(&self, statement: &Statement) -> Option<(String, bool)> {
-        if statement.kind != Kind::Other || !self.connection.foreign_keys_enabled() {
-            return None;
-        }
-        let (table, is_temporary) = dropped(statement.inner.get_sql(), &self.client)?;
+        let (table, is_temporary) = self.to_be_counted(statement)?;
         let schema = match is_temporary {
             true => self.client.temporary.schema()?,
             false => self.connection.current_schema(),
@@ -142,14 +139,10 @@ impl Session {
         is_temporary: bool,
         statement: &mut Statement,
     ) -> Result<Step, Error> {
-        let run = |sql: &str| {
-            let ran = self.connection.execute(sql);
-            ran.map_err(|error| self.explain_write(error))
-        };
         let is_autocommit = self.connection.get_auto_commit();
         let deletes = self.implicit_delete(table, is_temporary)?;
         let (changes, total) = (self.changes(), self.total_changes());
-        run("SAVEPOINT ferrolite_drop")?;
+        self.execute_own("SAVEPOINT ferrolite_drop")?;
         let mut drop = || {
             let database = if is_temporary {
                 dialect::before_emptying_temporary(&self.client, table)?;
@@ -175,14 +168,9 @@ impl Session {
         if dropped.is_err() && !self.connection.get_auto_commit() {
             self.roll_back_to("ferrolite_drop")?;
         }
-        if !self.connection.get_auto_commit()
-            && let Err(error) = run("RELEASE ferrolite_drop")
-        {
-            // The release would commit the transaction, and orphans of deferred keys remain.
-            if is_autocommit {
-                run("ROLLBACK")?;
-            }
-            return Err(error);
+        if !self.connection.get_auto_commit() {
+            // The release fails if it would commit the transaction, and orphans of deferred keys remain.
+            self.release_own("RELEASE ferrolite_drop", is_autocommit)?;
         }
         dropped.inspect(|_| match deletes {
             ImplicitDelete::Absent => self.set_changes(changes, total),

@@ -297,6 +297,34 @@ impl Session {
         }
     }
 
+    /// Like [`advance`](Self::advance), and resets the statement if it fails.
+    pub(super) fn advance_or_reset(&self, statement: &mut Statement) -> Result<Step, Error> {
+        let step = self.advance(statement);
+        step.inspect_err(|_| statement.inner.reset_best_effort())
+    }
+
+    /// Runs a statement to its end, and discards its rows.
+    pub(super) fn advance_to_end(&self, statement: &mut Statement) -> Result<Step, Error> {
+        while self.advance(statement)? == Step::Row {}
+        Ok(Step::Done)
+    }
+
+    /// Runs a statement that is not the client's.
+    pub(super) fn execute_own(&self, sql: &str) -> Result<(), Error> {
+        let ran = self.connection.execute(sql);
+        ran.map_err(|error| self.explain_write(error))
+    }
+
+    /// Runs the RELEASE of a savepoint that the session has set. If that savepoint is the `outermost`, its release commits, and a
+    /// failure rolls the transaction back.
+    pub(super) fn release_own(&self, release: &str, outermost: bool) -> Result<(), Error> {
+        let released = self.execute_own(release);
+        if released.is_err() && outermost {
+            self.execute_own("ROLLBACK")?;
+        }
+        released
+    }
+
     pub(super) fn advance_engine(&self, statement: &mut Statement) -> Result<Step, Error> {
         let error = loop {
             match self.step_engine(statement) {

@@ -85,24 +85,21 @@ impl Database {
                 ),
             }
         }
-        if tables.is_empty() {
-            return Ok(session
-                .hand_over_write_lock()
-                .map(|lock| (lock, transactions)));
-        }
-        match rebuild(&session, &tables) {
-            Ok(()) => {
-                transactions.extend(self.view().take());
-                log::info!(
-                    database = self.name(), tables = tables.len();
-                    "rebuilt WITHOUT ROWID tables; they are now fully usable"
-                );
+        if !tables.is_empty() {
+            match rebuild(&session, &tables) {
+                Ok(()) => {
+                    transactions.extend(self.view().take());
+                    log::info!(
+                        database = self.name(), tables = tables.len();
+                        "rebuilt WITHOUT ROWID tables; they are now fully usable"
+                    );
+                }
+                Err(Error::Closed) => return Err(Error::Closed),
+                Err(error) => log::warn!(
+                    database = self.name(), error:%;
+                    "cannot rebuild WITHOUT ROWID tables: their rows can be inserted but not changed"
+                ),
             }
-            Err(Error::Closed) => return Err(Error::Closed),
-            Err(error) => log::warn!(
-                database = self.name(), error:%;
-                "cannot rebuild WITHOUT ROWID tables: their rows can be inserted but not changed"
-            ),
         }
         Ok(session
             .hand_over_write_lock()

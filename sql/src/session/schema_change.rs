@@ -101,13 +101,7 @@ impl Session {
     /// Runs the statement, together with its [definition](ferrolite_sql_dialect::ddl::Definition) if it has one.
     pub(super) fn change_schema(&self, statement: &mut Statement) -> Result<Step, Error> {
         let definition = statement.findings.definition.clone();
-        let mut act = || {
-            let done = self.advance(statement);
-            if done.is_err() {
-                statement.inner.reset_best_effort();
-            }
-            done
-        };
+        let mut act = || self.advance_or_reset(statement);
         match definition {
             Some(it) => it.run(&self.client, |error| self.explain_write(error), act),
             None => act(),

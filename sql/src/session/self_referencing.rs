@@ -6,6 +6,7 @@ use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_text::literal;
 
+use super::statement_fk_check::violation;
 use super::{Session, Statement, Step};
 
 /// Up to this number of rows, scanning is faster than recompiling the statement.
@@ -28,20 +29,11 @@ impl Session {
         {
             return Ok(None);
         }
-        let run = |sql: &str| {
-            let ran = self.connection.execute(sql);
-            ran.map_err(|error| self.explain_write(error))
-        };
         let is_autocommit = self.connection.get_auto_commit();
-        run("SAVEPOINT ferrolite_tree")?;
+        self.execute_own("SAVEPOINT ferrolite_tree")?;
         let aside = self.client.pending_keys.set_aside();
-        let done = dialect::without_tree_keys(&self.client, &tree, || {
-            let done = self.advance(statement);
-            if done.is_err() {
-                statement.inner.reset_best_effort();
-            }
-            done
-        });
+        let done =
+            dialect::without_tree_keys(&self.client, &tree, || self.advance_or_reset(statement));
         let changes = self.connection.changes();
         // The statement was recompiled for a table without the self-reference.
         statement.findings.tree = Some(tree.clone());
@@ -67,21 +59,13 @@ impl Session {
                 left = Ok(Orphans::New);
             }
         }
-        if let Err(error) = run("RELEASE ferrolite_tree") {
-            if is_autocommit {
-                run("ROLLBACK")?;
-            }
-            return Err(error);
-        }
+        self.release_own("RELEASE ferrolite_tree", is_autocommit)?;
         match left {
             Ok(Orphans::None) => {
                 self.connection.set_changes(changes);
                 Ok(Some(Step::Done))
             }
-            Ok(Orphans::New) => Err(Error::statement(
-                code::CONSTRAINT_FOREIGNKEY,
-                "FOREIGN KEY constraint failed",
-            )),
+            Ok(Orphans::New) => Err(violation()),
             // Other rows may have violated another key and then satisfied it again.
             Err(error) if error.code() != code::CONSTRAINT_FOREIGNKEY => Err(error),
             Ok(Orphans::Left(_) | Orphans::Unknown) | Err(_) => {

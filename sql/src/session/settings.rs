@@ -52,14 +52,8 @@ pub(super) struct Pragma {
     /// The statement as it was written.
     sql: String,
     change: Option<Change>,
-    is_session_specific: bool,
-}
-
-impl Pragma {
-    /// Returns whether running the statement makes its session behave differently from a new one.
-    pub(super) fn is_session_specific(&self) -> bool {
-        self.is_session_specific
-    }
+    /// Running the statement makes its session behave differently from a new one.
+    pub(super) is_session_specific: bool,
 }
 
 impl Session {

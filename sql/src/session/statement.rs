@@ -16,7 +16,7 @@ use ferrolite_sql_runtime::context::functions::FunctionSet;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::guard::{self, Kind, Marks};
 use ferrolite_sql_runtime::transaction;
-use ferrolite_sql_runtime::value::ValueRef;
+use ferrolite_sql_runtime::value::{self, ValueRef};
 use ferrolite_sql_runtime::virtual_tables::stand_in;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::{MAIN_DB_ID, QueryMode, StatementStatusCounter, TEMP_DB_ID};
@@ -304,7 +304,7 @@ impl Statement {
             || self
                 .pragma
                 .as_ref()
-                .is_some_and(Pragma::is_session_specific)
+                .is_some_and(|it| it.is_session_specific)
     }
 
     /// Returns whether the statement frees disk space: DELETE, DROP or VACUUM.
@@ -439,11 +439,7 @@ impl Statement {
     }
 
     fn bind_value(&mut self, nth: usize, value: limbo_core::Value) -> Result<(), Error> {
-        let bytes = match ValueRef::from(&value) {
-            ValueRef::Text(text) => text.len(),
-            ValueRef::Blob(blob) => blob.len(),
-            _ => 0,
-        };
+        let bytes = value::bytes(&value).len();
         self.largest_parameter_bytes = self.largest_parameter_bytes.max(bytes);
         if let Some(index) = NonZero::new(nth + 1) {
             self.inner.bind_at(index, value)?;

@@ -49,10 +49,7 @@ impl Session {
         if pending_keys == Some(false) || !self.has_new_orphans()? {
             return Ok(());
         }
-        Err(Error::statement(
-            code::CONSTRAINT_FOREIGNKEY,
-            "FOREIGN KEY constraint failed",
-        ))
+        Err(violation())
     }
 
     /// Commits a transaction that the engine has refused to commit, if the engine has overcounted the violations.
@@ -162,15 +159,11 @@ impl Session {
         error: Error,
         is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
     ) -> Result<(), Error> {
-        let run = |sql: &str| {
-            let ran = self.connection.execute(sql);
-            ran.map_err(|error| self.explain_write(error))
-        };
         let orphans = || {
             let counted = orphan_queries::count(&self.connection, &is_asked);
             counted.map_err(|error| self.explain_write(error))
         };
-        run("SAVEPOINT ferrolite_mend")?;
+        self.execute_own("SAVEPOINT ferrolite_mend")?;
         let is_fail = statement.inner.get_program().prepared().resolve_type == ResolveType::Fail;
         let retry_failed = || {
             match self.run_deferred(statement, &is_asked) {
@@ -204,7 +197,7 @@ impl Session {
             statement.inner.reset_best_effort();
             self.roll_back_to("ferrolite_mend")?;
         }
-        run("RELEASE ferrolite_mend")?;
+        self.execute_own("RELEASE ferrolite_mend")?;
         self.connection.set_changes(changes);
         checked
     }
@@ -251,4 +244,9 @@ impl Session {
         self.complete_rollback();
         ended.map_err(|error| self.explain_write(error))
     }
+}
+
+/// Returns the error for orphans that the session has found itself.
+pub(super) fn violation() -> Error {
+    Error::statement(code::CONSTRAINT_FOREIGNKEY, "FOREIGN KEY constraint failed")
 }

@@ -18,6 +18,7 @@ use ferrolite_sql_runtime::transaction;
 use ferrolite_sql_schema::foreign_keys::orphan_queries;
 use turso_parser::ast::ResolveType;
 
+use super::statement_fk_check::violation;
 use super::{Session, Statement, Step};
 
 impl Session {
@@ -54,15 +55,8 @@ impl Session {
         if !may_keep && !has_pending_keys {
             return self.advance(statement);
         }
-        let run = |sql: &str| {
-            let ran = self.connection.execute(sql);
-            ran.map_err(|error| self.explain_write(error))
-        };
-        run("SAVEPOINT ferrolite_whole")?;
-        let mut done = self.advance(statement);
-        while let Ok(Step::Row) = done {
-            done = self.advance(statement);
-        }
+        self.execute_own("SAVEPOINT ferrolite_whole")?;
+        let mut done = self.advance_to_end(statement);
         if done.is_ok() && has_pending_keys {
             done = self.check_pending_keys().map(|()| Step::Done);
         }
@@ -87,12 +81,7 @@ impl Session {
         } else if let (Err(_), Some(tables)) = (&done, &violable) {
             done = self.undo_if_orphaned(statement, done, tables)?;
         }
-        if let Err(error) = run("RELEASE ferrolite_whole") {
-            if is_autocommit {
-                run("ROLLBACK")?;
-            }
-            return Err(error);
-        }
+        self.release_own("RELEASE ferrolite_whole", is_autocommit)?;
         if done.is_ok() && gives_rows {
             statement.inner.reset()?;
             return self.advance(statement);
@@ -121,17 +110,11 @@ impl Session {
         }
         self.roll_back_to("ferrolite_whole")?;
         if left > orphans()? {
-            return Ok(Err(Error::statement(
-                code::CONSTRAINT_FOREIGNKEY,
-                "FOREIGN KEY constraint failed",
-            )));
+            return Ok(Err(violation()));
         }
         // The orphans predate the statement.
         statement.inner.reset()?;
-        let mut again = self.advance(statement);
-        while let Ok(Step::Row) = again {
-            again = self.advance(statement);
-        }
+        let again = self.advance_to_end(statement);
         statement.inner.reset_best_effort();
         Ok(again)
     }

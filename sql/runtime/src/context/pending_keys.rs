@@ -88,10 +88,7 @@ impl PendingKeys {
         connection: &Arc<Connection>,
         is_asked: impl Fn(&str) -> bool,
     ) -> Result<Option<bool>> {
-        let keys = {
-            let mut keys = self.0.lock();
-            std::mem::take(&mut *keys)
-        };
+        let keys = self.set_aside();
         let found = is_any_found(connection, &keys.noted, is_asked, false);
         let is_incomplete = keys.is_incomplete;
         // The transaction may continue and try again.

@@ -119,7 +119,7 @@ impl VirtualTableModule for Referenced {
     }
 
     fn create(&self, arguments: &[Value]) -> Result<Reader> {
-        Self::find(arguments).map(Reader::new)
+        Self::find(arguments).map(Reader)
     }
 
     fn innocuous(&self) -> bool {
@@ -150,7 +150,7 @@ impl VirtualTableModule for Placeholder {
             module: MODULE.to_owned(),
             arguments: Vec::new(),
         };
-        Ok(Reader::new(Hosted::connect(definition, &|_| None)))
+        Ok(Reader(Hosted::connect(definition, &|_| None)))
     }
 }
 

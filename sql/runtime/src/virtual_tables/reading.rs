@@ -66,13 +66,7 @@ pub(crate) fn columns(hosted: &Hosted) -> Vec<String> {
 }
 
 #[derive(Debug)]
-pub(crate) struct Reader(Arc<Hosted>);
-
-impl Reader {
-    pub(crate) fn new(hosted: Arc<Hosted>) -> Self {
-        Self(hosted)
-    }
-}
+pub(crate) struct Reader(pub(super) Arc<Hosted>);
 
 impl VirtualTable for Reader {
     type Cursor = Cursor;
@@ -233,11 +227,7 @@ pub(crate) fn misuse(function: &str) -> LimboError {
 /// Checks the result of an auxiliary function against the statement's limits.
 fn admitted(result: ferrolite_search::Result<ferrolite_search::Value>) -> Result<Value> {
     let value = result.map_err(engine_error)?;
-    match value.as_ref() {
-        ValueRef::Text(text) => budget::admit_value(text.len())?,
-        ValueRef::Blob(bytes) => budget::admit_value(bytes.len())?,
-        _ => {}
-    }
+    budget::admit_value(value.as_ref().payload())?;
     Ok(owned(value))
 }
 

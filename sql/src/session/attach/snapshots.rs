@@ -179,9 +179,7 @@ impl Session {
             return self.advance(statement);
         };
         begun(&self.connection, "BEGIN IMMEDIATE", || {
-            let step = self
-                .advance(statement)
-                .inspect_err(|_| statement.inner.reset_best_effort())?;
+            let step = self.advance_or_reset(statement)?;
             let update =
                 format!("UPDATE {alias}.sqlite_schema SET sql = ? WHERE name = ? COLLATE NOCASE");
             nested(&self.connection, &update, &values)?;
