@@ -5,12 +5,12 @@
 use std::time::{Duration, Instant};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Subcommand, ValueEnum};
-use ferrolite_client::{Client, DatabaseInfo, Leader, NodeInfo, Role};
+use ferrolite_client::{Builder, Client, DatabaseInfo, Leader, NodeInfo, Role};
 use serde_json::{Value as Json, json};
 use tokio::time::timeout;
 
 use crate::error::{Error, Result};
-use crate::interrupt::Interrupts;
+use crate::interrupt::interruptible;
 use crate::probe;
 use crate::report::{Report, ReportFormat};
 use crate::servers::{Servers, parse_address};
@@ -170,9 +170,7 @@ pub async fn run(args: ClusterArgs) -> Result<()> {
 }
 
 pub(crate) async fn run_with_force(args: ClusterArgs, is_forced: bool) -> Result<()> {
-    Interrupts::listen()
-        .or_interrupt(execute(args.command, is_forced))
-        .await
+    interruptible(execute(args.command, is_forced)).await
 }
 
 /// Adds `--force` to a subcommand that can take a vote away.
@@ -312,14 +310,13 @@ async fn list(servers: &Servers, format: ReportFormat) -> Result<()> {
 /// # Errors
 /// Fails if no leader is found.
 pub async fn connect(servers: &Servers) -> Result<Client> {
-    let builder = servers.access.builder()?;
-    let builder = builder
-        .servers(servers.addresses.iter().cloned())
-        .retry_deadline(Duration::from_secs(10));
-    builder
-        .connect()
-        .await
-        .map_err(Error::client("cannot connect"))
+    connect_with(servers.builder()?.retry_deadline(Duration::from_secs(10))).await
+}
+
+/// Connects a client with these settings.
+pub(crate) async fn connect_with(builder: Builder) -> Result<Client> {
+    let connected = builder.connect().await;
+    connected.map_err(Error::client("cannot connect"))
 }
 
 /// Lists the databases of the cluster. dqlite does not respond to this request, so it also detects whether the server
@@ -330,13 +327,10 @@ pub async fn connect(servers: &Servers) -> Result<Client> {
 pub async fn databases(client: &Client) -> Result<Vec<DatabaseInfo>> {
     match timeout(EXTENSION_TIMEOUT, client.databases()).await {
         Ok(listed) => listed.map_err(Error::client("cannot list the databases")),
-        Err(_) => Err(Error::Input {
-            message: "the leader did not respond to the request to list databases".to_owned(),
-            advice: Some(
-                "listing, importing and exporting databases require Ferrolite nodes; dqlite does not support them"
-                    .to_owned(),
-            ),
-        }),
+        Err(_) => Err(Error::advised(
+            "the leader did not respond to the request to list databases",
+            "listing, importing and exporting databases require Ferrolite nodes; dqlite does not support them",
+        )),
     }
 }
 
@@ -415,10 +409,10 @@ async fn find(client: &Client, name: &str) -> Result<NodeInfo> {
             .iter()
             .map(|node| format!("{} ({})", node.id, node.address))
             .collect();
-        Error::Input {
-            message: format!("no node of the cluster has the id or address {name}"),
-            advice: Some(format!("the nodes are {}", known.join(", "))),
-        }
+        Error::advised(
+            format!("no node of the cluster has the id or address {name}"),
+            format!("the nodes are {}", known.join(", ")),
+        )
     })
 }
 

@@ -3,7 +3,7 @@
 //! Deletion is irreversible, so the command shows the database's name and size and asks for confirmation. Scripts must
 //! pass `--yes`.
 
-use std::io::{BufRead, IsTerminal, Write};
+use std::io::{self, IsTerminal, Write};
 
 use anstream::println;
 use clap::Args;
@@ -50,11 +50,12 @@ pub async fn run(args: DropArgs) -> Result<()> {
     };
     let (client, found) = interrupts.or_interrupt(finding).await?;
     if !args.yes {
-        let asking = tokio::task::spawn_blocking(move || ask(&found));
-        let answered = async { asking.await.map_err(|_| Error::Interrupted)? };
-        if !interrupts.or_interrupt(answered).await? {
-            return Err(Error::input("nothing was deleted"));
-        }
+        let (name, size) = (&found.name, crate::progress::bytes(found.size_bytes));
+        let question = format!(
+            "{name}, {size}, will be permanently deleted on all nodes. Type its name to confirm: "
+        );
+        let confirming = confirm(question, name.trim(), format!("{name} was not deleted"));
+        interrupts.or_interrupt(confirming).await?;
     }
     let deleting = delete(&client, &args.database);
     interrupts.or_interrupt(deleting).await?;
@@ -72,17 +73,17 @@ pub async fn find(client: &Client, name: &str) -> Result<DatabaseInfo> {
         return Ok(listed.swap_remove(at));
     }
     let names: Vec<String> = listed.into_iter().map(|database| database.name).collect();
-    Err(Error::Input {
-        message: format!("the cluster has no database {name}"),
-        advice: Some(match names.as_slice() {
+    Err(Error::advised(
+        format!("the cluster has no database {name}"),
+        match names.as_slice() {
             [] => "the cluster has no databases".to_owned(),
             [one] => format!("its only database is {one}"),
             several if several.len() <= MAX_NAMES => {
                 format!("its databases are {}", several.join(", "))
             }
             [first, ..] => format!("list its databases with: ferrolite shell {first} .databases"),
-        }),
-    })
+        },
+    ))
 }
 
 /// Deletes a database.
@@ -91,41 +92,37 @@ pub async fn find(client: &Client, name: &str) -> Result<DatabaseInfo> {
 /// Fails if the cluster is unreachable or rejects the request.
 pub async fn delete(client: &Client, name: &str) -> Result<()> {
     match client.drop_database(name).await {
-        Err(error) if error.server_code() == Some(ErrorCode::PARSE) => Err(Error::Input {
-            message: format!("cannot delete {name}: the leader does not support deleting databases"),
-            advice: Some(
-                "the leader runs an older version of Ferrolite: upgrade it, or transfer leadership to a newer node \
-                 with: ferrolite cluster transfer NODE"
-                    .to_owned(),
-            ),
-        }),
+        Err(error) if error.server_code() == Some(ErrorCode::PARSE) => Err(Error::advised(
+            format!("cannot delete {name}: the leader does not support deleting databases"),
+            "the leader runs an older version of Ferrolite: upgrade it, or transfer leadership to a newer node \
+             with: ferrolite cluster transfer NODE",
+        )),
         deleted => deleted.map_err(Error::client(format!("cannot delete {name}"))),
     }
 }
 
-fn ask(database: &DatabaseInfo) -> Result<bool> {
-    let failed = |source| Error::Terminal {
-        doing: "cannot read the confirmation",
-        source,
-    };
-    let name = &database.name;
-    if !std::io::stdin().is_terminal() {
-        return Err(Error::Input {
-            message: format!(
-                "{name} was not deleted: confirmation is required, but standard input is not a terminal"
-            ),
-            advice: Some("pass --yes to delete it without confirmation".to_owned()),
-        });
+/// Asks the user to confirm a deletion by typing `expected`. `refusal` begins the error if there is no terminal.
+///
+/// # Errors
+/// Fails unless the user confirms.
+#[doc(hidden)]
+pub async fn confirm(question: String, expected: &str, refusal: String) -> Result<()> {
+    if !io::stdin().is_terminal() {
+        return Err(Error::advised(
+            format!("{refusal}: confirmation is required, but standard input is not a terminal"),
+            "pass --yes to delete it without confirmation",
+        ));
     }
-    print!(
-        "{name}, {}, will be permanently deleted on all nodes. Type its name to confirm: ",
-        crate::progress::bytes(database.size_bytes)
-    );
-    std::io::stdout().flush().map_err(failed)?;
-    let mut answer = String::new();
-    std::io::stdin()
-        .lock()
-        .read_line(&mut answer)
-        .map_err(failed)?;
-    Ok(answer.trim() == name.trim())
+    let asking = tokio::task::spawn_blocking(move || {
+        print!("{question}");
+        io::stdout().flush()?;
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer).map(|_| answer)
+    });
+    let answer = asking.await.map_err(|_| Error::Interrupted)?;
+    let answer = answer.map_err(Error::terminal("cannot read the confirmation"))?;
+    match answer.trim() == expected {
+        true => Ok(()),
+        false => Err(Error::input("nothing was deleted")),
+    }
 }

@@ -132,12 +132,14 @@ impl Error {
         }
     }
 
+    /// Returns a function that wraps an error of standard input, standard output or the terminal with the failed action.
+    pub(crate) fn terminal(doing: &'static str) -> impl Fn(io::Error) -> Self + Copy {
+        move |source| Self::Terminal { doing, source }
+    }
+
     /// Wraps an error from writing to standard output.
     pub fn output(source: io::Error) -> Self {
-        Self::Terminal {
-            doing: "cannot write the output",
-            source,
-        }
+        Self::terminal("cannot write the output")(source)
     }
 
     /// Creates an invalid-input error without advice.
@@ -148,31 +150,36 @@ impl Error {
         }
     }
 
+    /// Creates an invalid-input error with its remedy.
+    #[doc(hidden)]
+    pub fn advised(message: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self::Input {
+            message: message.into(),
+            advice: Some(advice.into()),
+        }
+    }
+
+    /// The error without its position in a script.
+    fn unlocated(&self) -> &Self {
+        match self {
+            Self::Script { source, .. } => source.unlocated(),
+            _ => self,
+        }
+    }
+
     /// Whether the output pipe was closed (`ferrolite shell … | head`), which is not a failure.
     pub fn is_broken_pipe(&self) -> bool {
-        match self {
-            Self::Terminal { source, .. } => source.kind() == io::ErrorKind::BrokenPipe,
-            Self::Script { source, .. } => source.is_broken_pipe(),
-            _ => false,
-        }
+        matches!(self.unlocated(), Self::Terminal { source, .. } if source.kind() == io::ErrorKind::BrokenPipe)
     }
 
     /// Whether standard output, or the terminal, failed.
     pub fn is_output_error(&self) -> bool {
-        match self {
-            Self::Terminal { .. } => true,
-            Self::Script { source, .. } => source.is_output_error(),
-            _ => false,
-        }
+        matches!(self.unlocated(), Self::Terminal { .. })
     }
 
     /// Whether the user stopped the command.
     pub fn is_interrupted(&self) -> bool {
-        match self {
-            Self::Interrupted => true,
-            Self::Script { source, .. } => source.is_interrupted(),
-            _ => false,
-        }
+        matches!(self.unlocated(), Self::Interrupted)
     }
 
     /// Returns the exit status: 130 after Ctrl-C, by shell convention; 0 for a closed pipe; 2 for invalid input;
@@ -207,8 +214,7 @@ impl Error {
     }
 
     fn pointer(&self) -> Option<&str> {
-        match self {
-            Self::Script { source, .. } => source.pointer(),
+        match self.unlocated() {
             Self::Pointed { pointer, .. } => Some(pointer),
             _ => None,
         }

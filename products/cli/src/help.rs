@@ -4,8 +4,6 @@
 //! `# comment`, or a term and its description separated by at least two spaces. Clap wraps any line at the terminal
 //! width, which would split a copied command in two, so the text is laid out before clap sees it.
 
-use std::iter::repeat_n;
-
 use clap::Command;
 
 /// The maximum line width. Longer lines are hard to read.
@@ -151,7 +149,7 @@ fn width(text: &str) -> usize {
 }
 
 fn blanks(count: usize) -> String {
-    repeat_n(' ', count).collect()
+    " ".repeat(count)
 }
 
 #[cfg(test)]

@@ -153,9 +153,14 @@ impl Input {
 
     /// Like [`text`](Self::text), in the `given` encoding unless the content has a byte order mark.
     pub(crate) fn text_in(&self, given: Option<Encoding>) -> Result<Box<dyn BufRead + Send>> {
-        let (detected, mark) = Encoding::detect(&self.start);
-        let encoding = given.filter(|_| mark == 0).unwrap_or(detected);
+        let (encoding, mark) = self.encoding(given);
         decode(self.contents(), encoding, mark).map_err(Error::file("cannot read", &self.name))
+    }
+
+    /// Returns the encoding and the length of the byte order mark, which takes precedence over the `given` encoding.
+    pub(crate) fn encoding(&self, given: Option<Encoding>) -> (Encoding, usize) {
+        let (detected, mark) = Encoding::detect(&self.start);
+        (given.filter(|_| mark == 0).unwrap_or(detected), mark)
     }
 
     /// Returns the extension before any `.gz`, in lowercase.
@@ -393,13 +398,11 @@ pub(crate) async fn in_background<T: Send + 'static>(
     receiver.await.map_err(panicked)?
 }
 
-/// Starts a detached thread.
+/// Starts a detached thread that reads a file.
 pub(crate) fn spawn(work: impl FnOnce() + Send + 'static) -> Result<()> {
     let spawned = thread::Builder::new().name("input".to_owned()).spawn(work);
-    spawned.map(drop).map_err(|source| Error::Terminal {
-        doing: "cannot start a thread to read the file",
-        source,
-    })
+    let failed = Error::terminal("cannot start a thread to read the file");
+    spawned.map(drop).map_err(failed)
 }
 
 #[cfg(test)]

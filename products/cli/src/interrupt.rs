@@ -6,6 +6,13 @@
 
 use tokio::sync::watch;
 
+use crate::{Error, Result};
+
+/// Installs the Ctrl-C handler, and runs a whole command until it ends or Ctrl-C is pressed.
+pub(crate) async fn interruptible<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    Interrupts::listen().or_interrupt(work).await
+}
+
 /// A listener for Ctrl-C. Every clone sees every interrupt.
 #[derive(Debug, Clone)]
 pub struct Interrupts {
@@ -43,14 +50,11 @@ impl Interrupts {
     /// Runs `work` to completion, or drops it when Ctrl-C is pressed.
     ///
     /// # Errors
-    /// Returns [`Error::Interrupted`](crate::Error::Interrupted) or the error of `work`.
-    pub async fn or_interrupt<T>(
-        &mut self,
-        work: impl Future<Output = crate::Result<T>>,
-    ) -> crate::Result<T> {
+    /// Returns [`Error::Interrupted`] or the error of `work`.
+    pub async fn or_interrupt<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
         tokio::select! {
             done = work => done,
-            () = self.next() => Err(crate::Error::Interrupted),
+            () = self.next() => Err(Error::Interrupted),
         }
     }
 }

@@ -69,11 +69,10 @@ fn extend(command: clap::Command) -> clap::Command {
     }
 }
 
-/// Adds the subcommands that the public enum lacks.
+/// Adds the arguments and the subcommands that the public enum lacks.
 fn with_later_commands(command: clap::Command) -> clap::Command {
-    command.subcommand(statements::StatementsArgs::augment_args(
-        clap::Command::new(statements::NAME),
-    ))
+    let statements = statements::StatementsArgs::augment_args(clap::Command::new(statements::NAME));
+    command.mut_subcommands(extend).subcommand(statements)
 }
 
 /// Lets `--mode` accept the spreadsheet mode, which parses as CSV. [`variant_in`] distinguishes the two.
@@ -124,13 +123,11 @@ impl FromArgMatches for Invocation {
 
 impl Subcommand for Invocation {
     fn augment_subcommands(command: clap::Command) -> clap::Command {
-        with_later_commands(Command::augment_subcommands(command).mut_subcommands(extend))
+        with_later_commands(Command::augment_subcommands(command))
     }
 
     fn augment_subcommands_for_update(command: clap::Command) -> clap::Command {
-        with_later_commands(
-            Command::augment_subcommands_for_update(command).mut_subcommands(extend),
-        )
+        with_later_commands(Command::augment_subcommands_for_update(command))
     }
 
     fn has_subcommand(name: &str) -> bool {

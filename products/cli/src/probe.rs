@@ -48,11 +48,14 @@ pub(crate) struct NodeProbe {
 }
 
 impl NodeProbe {
+    /// The value at this JSON pointer in the node's status.
+    pub(crate) fn state(&self, pointer: &str) -> Option<&Json> {
+        self.result.as_ref().ok()?.state.as_ref()?.pointer(pointer)
+    }
+
     /// Whether the node is a standby, and reports that it has joined as a permanent non-voter.
     pub(crate) fn is_non_voter(&self) -> bool {
-        let state = self.result.as_ref().ok().and_then(|it| it.state.as_ref());
-        self.has_role(Role::Standby)
-            && state.is_some_and(|it| it.get("non_voter") == Some(&Json::Bool(true)))
+        self.has_role(Role::Standby) && self.state("/non_voter") == Some(&Json::Bool(true))
     }
 
     pub(crate) fn has_role(&self, role: Role) -> bool {
@@ -152,28 +155,22 @@ async fn probe_all(
     wants_state: bool,
     end: Instant,
 ) -> BTreeMap<String, Result<NodeReport, String>> {
-    let mut asked: BTreeSet<String> = servers.iter().cloned().collect();
-    let mut asking = JoinSet::new();
-    for address in &asked {
-        asking.spawn(ask(builder.clone(), address.clone(), wants_state, end));
+    let (mut asked, mut asking) = (BTreeSet::new(), JoinSet::new());
+    let mut ask_once = |asking: &mut JoinSet<_>, address: &String| {
+        if asked.insert(address.clone()) {
+            asking.spawn(ask(builder.clone(), address.clone(), wants_state, end));
+        }
+    };
+    for address in servers {
+        ask_once(&mut asking, address);
     }
     let mut answers = BTreeMap::new();
     while let Some(joined) = asking.join_next().await {
         let Ok((address, result)) = joined else {
             continue;
         };
-        for member in result
-            .iter()
-            .flat_map(|reported: &NodeReport| &reported.members)
-        {
-            if asked.insert(member.address.clone()) {
-                asking.spawn(ask(
-                    builder.clone(),
-                    member.address.clone(),
-                    wants_state,
-                    end,
-                ));
-            }
+        for member in result.iter().flat_map(|reported| &reported.members) {
+            ask_once(&mut asking, &member.address);
         }
         answers.insert(address, result);
     }

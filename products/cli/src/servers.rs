@@ -34,6 +34,13 @@ pub struct Servers {
     pub access: Access,
 }
 
+impl Servers {
+    /// Returns a client builder for these servers.
+    pub(crate) fn builder(&self) -> Result<Builder> {
+        Ok(self.access.builder()?.servers(&self.addresses))
+    }
+}
+
 /// Whom to believe, and what to show of oneself. By default connections are in clear text.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct Access {
@@ -91,10 +98,10 @@ impl Access {
                 };
                 Ok(builder.user(name, password))
             }
-            (Some(name), None, None) => Err(Error::Input {
-                message: format!("no password was given for {name}"),
-                advice: Some(format!("set the environment variable {PASSWORD}")),
-            }),
+            (Some(name), None, None) => Err(Error::advised(
+                format!("no password was given for {name}"),
+                format!("set the environment variable {PASSWORD}"),
+            )),
             (None, ..) => Ok(builder),
         }
     }

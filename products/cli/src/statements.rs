@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::error::{Error, Result};
-use crate::interrupt::Interrupts;
+use crate::interrupt::interruptible;
 use crate::probe;
 use crate::report::{Report, ReportFormat};
 use crate::servers::Servers;
@@ -141,9 +141,7 @@ async fn collect(servers: &Servers) -> Result<Vec<Statement>> {
 }
 
 pub(crate) async fn run(args: StatementsArgs) -> Result<()> {
-    let mut statements = Interrupts::listen()
-        .or_interrupt(collect(&args.servers))
-        .await?;
+    let mut statements = interruptible(collect(&args.servers)).await?;
     statements.retain(|it| {
         args.database
             .as_ref()

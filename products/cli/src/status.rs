@@ -19,7 +19,7 @@ use serde_json::{Value as Json, json};
 use tokio::time::timeout;
 
 use crate::error::{Error, Result};
-use crate::interrupt::Interrupts;
+use crate::interrupt::interruptible;
 use crate::probe::{self, ClusterProbe, NodeProbe};
 use crate::report::{Report, ReportFormat};
 use crate::servers::Servers;
@@ -59,7 +59,7 @@ pub struct StatusArgs {
 /// Fails if no majority responds and agrees on a leader, if the nodes report several leaders or clusters, or if the backup has
 /// stopped.
 pub async fn run(args: StatusArgs) -> Result<()> {
-    Interrupts::listen().or_interrupt(status(args)).await
+    interruptible(status(args)).await
 }
 
 /// The result of a health check.
@@ -166,8 +166,7 @@ fn node_state(answer: &NodeProbe, probe: &ClusterProbe) -> String {
         Ok(reported) => reported,
         Err(error) => return error.clone(),
     };
-    let state = reported.state.as_ref();
-    if let Some(reason) = state.and_then(|state| state.get("halted")?.as_str()) {
+    if let Some(reason) = answer.state("/halted").and_then(Json::as_str) {
         return format!("stopped: {reason}");
     }
     let leader = probe.leader.as_ref();
@@ -179,7 +178,7 @@ fn node_state(answer: &NodeProbe, probe: &ClusterProbe) -> String {
         }
         Some(named) => format!("reports {} as leader", named.address),
     };
-    let node_state = match state.and_then(|state| state.get("unhealthy")?.as_str()) {
+    let node_state = match answer.state("/unhealthy").and_then(Json::as_str) {
         Some(reason) => format!("{node_state}; unhealthy: {reason}"),
         None => node_state,
     };
@@ -195,7 +194,7 @@ fn node_state(answer: &NodeProbe, probe: &ClusterProbe) -> String {
 
 /// Warns if a node has seen transactions that build on another state than a follower has.
 fn state_mismatches(answer: &NodeProbe) -> Option<String> {
-    number(answer, ["state_mismatches", "total"]).filter(|total| *total > 0)?;
+    number(answer, "/state_mismatches/total").filter(|total| *total > 0)?;
     Some(format!(
         "warning: node {} has seen a state mismatch since it started: a database differed between the leader and a follower; \
          see its log, and replace the node that has stopped",
@@ -203,13 +202,9 @@ fn state_mismatches(answer: &NodeProbe) -> Option<String> {
     ))
 }
 
-/// Returns the number at this path in a node's status JSON.
-fn number(answer: &NodeProbe, names: [&str; 2]) -> Option<u64> {
-    let mut found = answer.result.as_ref().ok()?.state.as_ref()?;
-    for name in names {
-        found = found.get(name)?;
-    }
-    found.as_u64()
+/// Returns the number at this JSON pointer in a node's status.
+fn number(answer: &NodeProbe, pointer: &str) -> Option<u64> {
+    answer.state(pointer)?.as_u64()
 }
 
 /// Returns the number of committed log entries that a node has not yet applied. A spare applies none.
@@ -218,8 +213,8 @@ fn replication_lag(answer: &NodeProbe, probe: &ClusterProbe) -> Option<u64> {
         return None;
     }
     let committed = probe.answers.iter();
-    let committed = committed.filter_map(|answer| number(answer, ["log", "committed"]));
-    let applied = number(answer, ["log", "applied"])?;
+    let committed = committed.filter_map(|answer| number(answer, "/log/committed"));
+    let applied = number(answer, "/log/applied")?;
     Some(committed.max()?.saturating_sub(applied))
 }
 
@@ -244,7 +239,7 @@ fn report(probe: &ClusterProbe) -> Report {
             json!(node_state(answer, probe)),
             json!(round_trip),
             json!(replication_lag(answer, probe)),
-            json!(number(answer, ["disk", "free_bytes"]).map(progress::bytes)),
+            json!(number(answer, "/disk/free_bytes").map(progress::bytes)),
             json!(version::describe(answer, probe)),
         ]);
     }
@@ -292,8 +287,8 @@ fn missing(probe: &ClusterProbe) -> Option<String> {
 /// Returns a warning for each node with too little disk space for writes.
 fn full_disks(probe: &ClusterProbe) -> impl Iterator<Item = String> {
     let is_full = |answer: &&NodeProbe| {
-        let free = number(answer, ["disk", "free_bytes"]);
-        let reserve = number(answer, ["disk", "reserve_bytes"]);
+        let free = number(answer, "/disk/free_bytes");
+        let reserve = number(answer, "/disk/reserve_bytes");
         free.zip(reserve)
             .is_some_and(|(free, reserve)| free < reserve)
     };

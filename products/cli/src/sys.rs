@@ -51,10 +51,7 @@ pub(crate) fn make_private(file: &File) -> io::Result<()> {
 
 /// Syncs the parent directory of `file`, so that its new directory entry is durable.
 pub(crate) fn sync_directory(file: &Path) -> io::Result<()> {
-    let parent = file
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty());
-    let parent = parent.unwrap_or(Path::new("."));
+    let parent = ferrolite_wal::backend::paths::parent(file);
     #[cfg(unix)]
     File::open(parent)?.sync_all()?;
     // Network shares may be unable to sync directories.

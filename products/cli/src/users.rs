@@ -17,7 +17,7 @@ pub(crate) use self::password_prompt::read_hidden;
 pub(crate) use self::permissions::RevokeArgs;
 use crate::cluster::{self, Common};
 use crate::error::{Error, Result};
-use crate::interrupt::Interrupts;
+use crate::interrupt::interruptible;
 use crate::report::{Report, ReportFormat};
 
 /// The arguments of `ferrolite user`.
@@ -186,9 +186,7 @@ impl UserCommand {
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the change, or if the change would leave it without an administrator.
 pub async fn run(args: UserArgs) -> Result<()> {
-    Interrupts::listen()
-        .or_interrupt(execute(args.command))
-        .await
+    interruptible(execute(args.command)).await
 }
 
 /// Adds `revoke` to the `user` command. It is not a [`UserCommand`], because programs match that enum exhaustively.
@@ -205,10 +203,7 @@ pub(crate) fn with_revoke(user: clap::Command) -> clap::Command {
 pub(crate) async fn revoke(args: RevokeArgs) -> Result<()> {
     let revoking =
         async { permissions::revoke(&connect(&args.common.servers).await?, &args).await };
-    print(
-        Interrupts::listen().or_interrupt(revoking).await?,
-        args.common.format,
-    );
+    print(interruptible(revoking).await?, args.common.format);
     Ok(())
 }
 

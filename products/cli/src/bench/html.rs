@@ -7,7 +7,7 @@ use super::RunSettings;
 use super::measure::{Outcome, Tally};
 use super::phase::Phase;
 use super::plot::{self, Scale, Series};
-use super::report::{clients, each, latency, rate};
+use super::report::{clients, each, latencies, latency, rate};
 
 const STYLE: &str = "
 :root{color-scheme:light dark;--ink:#1b1f24;--faint:#6a737d;--grid:#d8dee4;--paper:#fff;
@@ -39,11 +39,8 @@ pub fn page(setting: &RunSettings, outcomes: &[Outcome], interrupted: bool) -> S
     page.push_str("<title>ferrolite bench</title>\n<style>");
     page.push_str(STYLE);
     for number in 0..plot::COLOURS {
-        add(
-            &mut page,
-            format_args!(
-                "polyline.s{number}{{stroke:var(--s{number})}}.key i.s{number}{{background:var(--s{number})}}\n"
-            ),
+        page += &format!(
+            "polyline.s{number}{{stroke:var(--s{number})}}.key i.s{number}{{background:var(--s{number})}}\n"
         );
     }
     page.push_str("</style>\n</head>\n<body>\n<h1>ferrolite bench</h1>\n");
@@ -71,11 +68,6 @@ pub fn page(setting: &RunSettings, outcomes: &[Outcome], interrupted: bool) -> S
          time is included in the latencies. An open-loop workload would queue requests and see higher latencies.</p>\n</body>\n</html>\n",
     );
     page
-}
-
-/// Appends formatted text to the page.
-fn add(page: &mut String, part: std::fmt::Arguments<'_>) {
-    page.push_str(&std::fmt::format(part));
 }
 
 /// Escapes text for HTML. Control characters, which XML forbids, become question marks.
@@ -126,10 +118,7 @@ fn settings(page: &mut String, setting: &RunSettings) {
     ];
     page.push_str("<dl>\n");
     for (name, value) in facts {
-        add(
-            page,
-            format_args!("<dt>{name}</dt><dd>{}</dd>\n", escape(&value)),
-        );
+        *page += &format!("<dt>{name}</dt><dd>{}</dd>\n", escape(&value));
     }
     page.push_str("</dl>\n");
 }
@@ -149,7 +138,7 @@ fn table(page: &mut String, outcomes: &[Outcome]) {
         "errors",
         "unfinished",
     ] {
-        add(page, format_args!("<th>{column}</th>"));
+        *page += &format!("<th>{column}</th>");
     }
     page.push_str("</tr></thead>\n<tbody>\n");
     for (outcome, tally) in each(outcomes) {
@@ -158,38 +147,29 @@ fn table(page: &mut String, outcomes: &[Outcome]) {
         } else {
             ""
         };
-        add(
-            page,
-            format_args!(
-                "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td{class}>{}</td><td>{}</td></tr>\n",
-                outcome.phase.label(tally.operation),
-                outcome.clients,
-                rate(outcome.per_second(tally.completed)),
-                rate(outcome.per_second(tally.rows)),
-                latency(tally.quantile_ms(0.5)),
-                latency(tally.quantile_ms(0.99)),
-                latency(tally.quantile_ms(0.999)),
-                latency(tally.max_ms()),
-                tally.retries,
-                tally.errors,
-                tally.unfinished,
-            ),
+        *page += &format!(
+            "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td{class}>{}</td><td>{}</td></tr>\n",
+            outcome.phase.label(tally.operation),
+            outcome.clients,
+            rate(outcome.per_second(tally.completed)),
+            rate(outcome.per_second(tally.rows)),
+            latencies(tally).join("</td><td>"),
+            tally.retries,
+            tally.errors,
+            tally.unfinished,
         );
     }
     page.push_str("</tbody>\n</table></div>\n");
 }
 
 fn phase(page: &mut String, phase: Phase, outcomes: Vec<&Outcome>) {
-    add(page, format_args!("<h2>{}</h2>\n", phase.title()));
+    *page += &format!("<h2>{}</h2>\n", phase.title());
     for outcome in &outcomes {
         for message in &outcome.messages {
-            add(
-                page,
-                format_args!(
-                    "<p class=\"bad\">{}: {}</p>\n",
-                    clients(outcome.clients),
-                    escape(message)
-                ),
+            *page += &format!(
+                "<p class=\"bad\">{}: {}</p>\n",
+                clients(outcome.clients),
+                escape(message)
             );
         }
     }
@@ -197,42 +177,21 @@ fn phase(page: &mut String, phase: Phase, outcomes: Vec<&Outcome>) {
         [_] => clients(outcome.clients),
         _ => format!("{}, {}", tally.operation.name(), clients(outcome.clients)),
     };
-    let latencies: Vec<(Series, String)> = outcomes
-        .iter()
-        .flat_map(|outcome| outcome.tallies.iter().map(move |tally| (outcome, tally)))
-        .enumerate()
-        .map(|(number, (outcome, tally))| {
-            let name = of(outcome, tally);
-            let key = plot::key(
-                number,
-                &format!(
-                    "{name} <small>(p50 {} ms)</small>",
-                    latency(tally.quantile_ms(0.5))
-                ),
-            );
-            let points = tally.distribution();
-            (Series { name, points }, key)
-        })
-        .collect();
-    let rates: Vec<(Series, String)> = outcomes
-        .iter()
-        .enumerate()
-        .map(|(number, outcome)| {
-            let name = clients(outcome.clients);
-            let interval_s = outcome.interval.as_secs_f64();
-            let middles = (0u32..).map(|nth| (f64::from(nth) + 0.5) * interval_s);
-            let series = Series {
-                points: middles.zip(outcome.throughput()).collect(),
-                name: name.clone(),
-            };
-            let completed = outcome.tallies.iter().map(|tally| tally.completed).sum();
-            let mean = rate(outcome.per_second(completed));
-            (
-                series,
-                plot::key(number, &format!("{name} <small>(mean {mean})</small>")),
-            )
-        })
-        .collect();
+    let (mut latencies, mut rates) = (Vec::new(), Vec::new());
+    for outcome in outcomes {
+        for tally in &outcome.tallies {
+            let (name, points) = (of(outcome, tally), tally.distribution());
+            let p50 = latency(tally.quantile_ms(0.5));
+            latencies.push((Series { name, points }, format!("p50 {p50} ms")));
+        }
+        let name = clients(outcome.clients);
+        let interval_s = outcome.interval.as_secs_f64();
+        let middles = (0u32..).map(|nth| (f64::from(nth) + 0.5) * interval_s);
+        let points = middles.zip(outcome.throughput()).collect();
+        let completed = outcome.tallies.iter().map(|tally| tally.completed).sum();
+        let mean = rate(outcome.per_second(completed));
+        rates.push((Series { name, points }, format!("mean {mean}")));
+    }
     page.push_str("<div class=\"plots\">\n");
     figure(
         page,
@@ -251,6 +210,7 @@ fn phase(page: &mut String, phase: Phase, outcomes: Vec<&Outcome>) {
     page.push_str("</div>\n");
 }
 
+/// Appends a plot. Each series comes with a remark for the legend.
 fn figure(
     page: &mut String,
     caption: &str,
@@ -258,14 +218,14 @@ fn figure(
     y: (Scale, &str),
     series: Vec<(Series, String)>,
 ) {
-    let (series, keys): (Vec<Series>, Vec<String>) = series.into_iter().unzip();
-    add(
-        page,
-        format_args!(
-            "<figure>\n<figcaption>{caption}</figcaption>\n<div class=\"keys\">{}</div>\n{}</figure>\n",
-            keys.concat(),
-            plot::plot(caption, x, y, &series)
-        ),
+    let mut keys = String::new();
+    for (number, (Series { name, .. }, remark)) in series.iter().enumerate() {
+        keys += &plot::key(number, &format!("{name} <small>({remark})</small>"));
+    }
+    let series: Vec<Series> = series.into_iter().map(|(series, _)| series).collect();
+    *page += &format!(
+        "<figure>\n<figcaption>{caption}</figcaption>\n<div class=\"keys\">{keys}</div>\n{}</figure>\n",
+        plot::plot(caption, x, y, &series)
     );
 }
 

@@ -3,7 +3,6 @@
 //! Latencies are recorded in an HDR histogram, which uses fixed memory and gives percentiles to three significant
 //! digits. Completed operations are also counted per time interval for the throughput plot.
 
-use std::fmt;
 use std::time::Duration;
 
 use ferrolite_client::Error as ClientError;
@@ -115,11 +114,13 @@ fn milliseconds(nanoseconds: u64) -> f64 {
 }
 
 /// Why an attempt failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Failure {
     /// A cluster or network error.
-    Client(ClientError),
+    #[error(transparent)]
+    Client(#[from] ClientError),
     /// The response was incorrect.
+    #[error("{0}")]
     Answer(String),
 }
 
@@ -127,21 +128,6 @@ impl Failure {
     /// Whether the operation can be retried.
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::Client(error) if error.is_retryable())
-    }
-}
-
-impl From<ClientError> for Failure {
-    fn from(error: ClientError) -> Self {
-        Self::Client(error)
-    }
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Client(error) => error.fmt(f),
-            Self::Answer(text) => f.write_str(text),
-        }
     }
 }
 
@@ -326,10 +312,10 @@ impl Outcome {
             Some(Failure::Client(source)) => Err(Error::client(what)(source)),
             Some(Failure::Answer(text)) => Err(Error::input(format!("{what}: {text}"))),
             None if self.interrupted => Ok(()),
-            None => Err(Error::Input {
-                message: format!("{what}: no response was received"),
-                advice: Some("increase --duration".to_owned()),
-            }),
+            None => Err(Error::advised(
+                format!("{what}: no response was received"),
+                "increase --duration",
+            )),
         }
     }
 }

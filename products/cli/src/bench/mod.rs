@@ -210,14 +210,9 @@ async fn measure_all(
 
 async fn connect(args: &BenchArgs) -> Result<Client> {
     let most_clients = args.clients.iter().copied().max().unwrap_or(1);
-    let builder = args.servers.access.builder()?;
-    builder
-        .servers(args.servers.addresses.iter().cloned())
-        .database(&args.database)
-        .max_connections(usize::try_from(most_clients).unwrap_or(1).saturating_add(1))
-        .connect()
-        .await
-        .map_err(Error::client("cannot connect"))
+    let connections = usize::try_from(most_clients).unwrap_or(1).saturating_add(1);
+    let builder = args.servers.builder()?.database(&args.database);
+    crate::cluster::connect_with(builder.max_connections(connections)).await
 }
 
 async fn setting(args: &BenchArgs, client: &Client) -> Result<RunSettings> {

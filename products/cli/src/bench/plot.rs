@@ -195,47 +195,45 @@ pub fn plot(label: &str, x: (Scale, &str), y: (Scale, &str), series: &[Series]) 
     let points = || series.iter().flat_map(|line| &line.points);
     let x_axis = x.0.axis(points().map(|point| point.0));
     let y_axis = y.0.axis(points().map(|point| point.1));
-    let mut svg = String::new();
-    let mut put = |part: std::fmt::Arguments<'_>| svg.push_str(&std::fmt::format(part));
-    put(format_args!(
+    let mut svg = format!(
         "<svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" aria-label=\"{label}\" xmlns=\"http://www.w3.org/2000/svg\">\n"
-    ));
+    );
     for (value, text) in &y_axis.ticks {
         let at = down(y_axis.fraction(*value));
-        put(format_args!(
+        svg += &format!(
             "<line class=\"grid\" x1=\"{LEFT}\" x2=\"{:.1}\" y1=\"{at:.1}\" y2=\"{at:.1}\"/><text class=\"y\" x=\"{:.1}\" y=\"{:.1}\">{text}</text>\n",
             WIDTH - RIGHT,
             LEFT - 6.0,
             at + 4.0
-        ));
+        );
     }
     for (value, text) in &x_axis.ticks {
         let at = across(x_axis.fraction(*value));
-        put(format_args!(
+        svg += &format!(
             "<line class=\"grid\" x1=\"{at:.1}\" x2=\"{at:.1}\" y1=\"{TOP}\" y2=\"{:.1}\"/><text class=\"x\" x=\"{at:.1}\" y=\"{:.1}\">{text}</text>\n",
             HEIGHT - BOTTOM,
             HEIGHT - BOTTOM + 16.0
-        ));
+        );
     }
-    put(format_args!(
+    svg += &format!(
         "<text class=\"x\" x=\"{:.1}\" y=\"{:.1}\">{}</text><text class=\"y\" transform=\"translate(12 {:.1}) rotate(-90)\" style=\"text-anchor:middle\">{}</text>\n",
         across(0.5),
         HEIGHT - 6.0,
         x.1,
         down(0.5),
         y.1
-    ));
+    );
     for (number, line) in series.iter().enumerate() {
         let places = line.points.iter().filter_map(|point| {
             let (x, y) = (x_axis.position(point.0)?, y_axis.position(point.1)?);
             Some(format!("{:.1},{:.1}", across(x), down(y)))
         });
-        put(format_args!(
+        svg += &format!(
             "<polyline class=\"s{}\" points=\"{}\"><title>{}</title></polyline>\n",
             number % COLOURS,
             places.collect::<Vec<_>>().join(" "),
             line.name
-        ));
+        );
     }
     svg.push_str("</svg>\n");
     svg

@@ -7,6 +7,7 @@ use super::{BenchFormat, RunSettings};
 use crate::error::Result;
 use crate::report::{Report, ReportFormat};
 use crate::shell::output::Output;
+use crate::shell::runner::counted;
 
 /// The version of the JSON format, incremented on incompatible changes.
 const JSON_VERSION: u64 = 1;
@@ -24,10 +25,7 @@ const QUANTILES: [(&str, f64); 7] = [
 
 /// `1 client`, `16 clients`.
 pub fn clients(number: u64) -> String {
-    match number {
-        1 => "1 client".to_owned(),
-        _ => format!("{number} clients"),
-    }
+    counted(number, "client")
 }
 
 /// Formats a rate: `12,345`, `12.3`, `0.12`.
@@ -47,6 +45,12 @@ pub fn latency(ms: f64) -> String {
         ms if ms >= 0.9995 => format!("{ms:.2}"),
         ms => format!("{ms:.3}"),
     }
+}
+
+/// Formats the latencies that tables show: p50, p99, p99.9 and the maximum.
+pub fn latencies(tally: &Tally) -> [String; 4] {
+    let [p50, p99, p999] = [0.5, 0.99, 0.999].map(|quantile| tally.quantile_ms(quantile));
+    [p50, p99, p999, tally.max_ms()].map(latency)
 }
 
 /// Formats a number with thousands separators and no decimals.
@@ -127,11 +131,8 @@ fn table(outcomes: &[Outcome]) -> Report {
             json!(outcome.phase.label(tally.operation)),
             json!(outcome.clients),
             json!(rate(outcome.per_second(tally.completed))),
-            json!(latency(tally.quantile_ms(0.5))),
-            json!(latency(tally.quantile_ms(0.99))),
-            json!(latency(tally.quantile_ms(0.999))),
-            json!(latency(tally.max_ms())),
         ];
+        row.extend(latencies(tally).map(Json::from));
         row.extend(failure_columns.iter().map(|(_, count)| json!(count(tally))));
         report.push(row);
     }

@@ -102,6 +102,7 @@ impl Tables {
     /// # Errors
     /// Fails on a permanent error or when the retries time out.
     pub async fn fill_rows(&mut self, setting: &RunSettings) -> Result<()> {
+        const FILLING: &str = "cannot fill the table for reads";
         let line = live::Line::new();
         line.show("creating the table for reads");
         let table = self.make("rows").await?;
@@ -133,13 +134,9 @@ impl Tables {
                     session = None;
                     // A batch with an unknown outcome is deleted before it is retried.
                     let clear = format!("DELETE FROM {table} WHERE id >= {first}");
-                    execute_with_retry(&self.client, &clear)
-                        .await
-                        .map_err(Error::client("cannot fill the table for reads"))?;
+                    self.execute(&clear, FILLING).await?;
                 }
-                Err(error) => {
-                    return Err(Error::client("cannot fill the table for reads")(error));
-                }
+                Err(error) => return Err(Error::client(FILLING)(error)),
             }
         }
         Ok(())
@@ -154,9 +151,8 @@ impl Tables {
             return Ok(());
         }
         let drop = format!("DROP TABLE IF EXISTS {}", self.name("inserts"));
-        execute_with_retry(&self.client, &drop)
-            .await
-            .map_err(Error::client("cannot drop the table of the previous phase"))?;
+        self.execute(&drop, "cannot drop the table of the previous phase")
+            .await?;
         self.make("inserts").await.map(|_| ())
     }
 
@@ -166,9 +162,7 @@ impl Tables {
             self.made.push(name.clone());
         }
         let sql = format!("CREATE TABLE IF NOT EXISTS {name} (id INTEGER PRIMARY KEY, value TEXT)");
-        execute_with_retry(&self.client, &sql)
-            .await
-            .map_err(Error::client("cannot create a table"))?;
+        self.execute(&sql, "cannot create a table").await?;
         Ok(name)
     }
 
@@ -179,41 +173,33 @@ impl Tables {
     pub async fn drop_all(&mut self, interrupts: &mut Interrupts) -> Result<()> {
         while let Some(table) = self.made.last() {
             let sql = format!("DROP TABLE IF EXISTS {table}");
-            let left = || {
-                format!(
-                    "{} in the database {}",
-                    self.made.join(", "),
-                    self.client.database()
-                )
-            };
+            let (tables, database) = (self.made.join(", "), self.client.database());
+            let left = format!("{tables} in the database {database}");
+            let doing = format!(
+                "cannot drop the benchmark tables; drop them when the cluster is available again: {left}"
+            );
             tokio::select! {
-                dropped = execute_with_retry(&self.client, &sql) => {
-                    dropped.map_err(Error::client(format!(
-                        "cannot drop the benchmark tables; drop them when the cluster is available again: {}",
-                        left()
-                    )))?;
-                }
-                () = interrupts.next() => return Err(Error::Input {
-                    message: format!("interrupted before the benchmark tables were dropped: {}", left()),
-                    advice: Some("drop them with `ferrolite shell`".to_owned()),
-                }),
+                dropped = self.execute(&sql, &doing) => dropped?,
+                () = interrupts.next() => return Err(Error::advised(
+                    format!("interrupted before the benchmark tables were dropped: {left}"),
+                    "drop them with `ferrolite shell`",
+                )),
             }
             self.made.pop();
         }
         Ok(())
     }
-}
 
-/// Runs an idempotent statement, and retries after transient errors.
-async fn execute_with_retry(client: &Client, sql: &str) -> ferrolite_client::Result<()> {
-    let deadline = Instant::now() + RETRY_TIMEOUT;
-    loop {
-        match client.execute(sql, ()).await {
-            Ok(_) => return Ok(()),
-            Err(error) if is_transient(&error) && Instant::now() < deadline => {
-                sleep(RETRY_INTERVAL).await
+    /// Runs an idempotent statement, and retries after transient errors.
+    async fn execute(&self, sql: &str, doing: &str) -> Result<()> {
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        loop {
+            match self.client.execute(sql, ()).await {
+                Err(error) if is_transient(&error) && Instant::now() < deadline => {
+                    sleep(RETRY_INTERVAL).await
+                }
+                done => return done.map(drop).map_err(Error::client(doing)),
             }
-            Err(error) => return Err(error),
         }
     }
 }

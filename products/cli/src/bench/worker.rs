@@ -241,18 +241,13 @@ impl Worker {
     fn next(&mut self) -> Option<(Operation, u64)> {
         let rows = self.shared.target.filled_rows;
         let operation = match self.shared.phase {
-            Phase::Insert => Operation::Insert,
-            Phase::Transaction => Operation::Transaction,
-            Phase::Read => Operation::Read,
-            Phase::Query => Operation::Query,
-            Phase::Scan => Operation::Scan,
             Phase::Mixed if self.values.random.u64(..MIXED_PERIOD) == 0 => Operation::Update,
-            Phase::Mixed => Operation::Read,
             Phase::Load => {
                 let nth = self.shared.loads.fetch_add(1, Ordering::Relaxed);
                 let first = nth.saturating_mul(TRANSACTION_ROWS).saturating_add(1);
                 return (first <= self.shared.setting.rows).then_some((Operation::Load, first));
             }
+            phase => *phase.operations().first()?,
         };
         Some((operation, self.values.key(rows).unsigned_abs()))
     }

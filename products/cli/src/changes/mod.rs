@@ -182,17 +182,14 @@ async fn follow(client: &Client, args: &ChangesArgs, history: Option<History>) -
             ChangesFormat::Json => serde_json::to_string(&event.full_line())
                 .map_err(|error| Error::output(error.into()))?,
             ChangesFormat::Sql if event.change == Change::Replaced => {
-                return Err(Error::Input {
-                    message: format!(
+                return Err(Error::advised(
+                    format!(
                         "the transaction at {} changed too much of {} to be listed row by row",
                         event.full_position(),
                         args.database
                     ),
-                    advice: Some(
-                        "export the database again, and resume from the position of that export"
-                            .to_owned(),
-                    ),
-                });
+                    "export the database again, and resume from the position of that export",
+                ));
             }
             ChangesFormat::Sql => script.add(event.full_position(), &event.change),
         };

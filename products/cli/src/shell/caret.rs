@@ -20,40 +20,20 @@ const BEFORE_NAMES: [&str; 7] = [
     "ambiguous column name: ",
 ];
 
-/// The leading words of other shells' commands, and their equivalents in this shell.
-const FOREIGN_COMMANDS: [(&[&str], &str); 9] = [
-    (&["use"], ".use NAME switches to another database"),
-    (&["connect"], ".use NAME switches to another database"),
-    (
-        &["show"],
-        "use .tables, .databases, .schema NAME or .indexes",
-    ),
-    (
-        &["describe"],
-        ".schema NAME shows the definition of a table",
-    ),
-    (&["desc"], ".schema NAME shows the definition of a table"),
-    (&["source"], ".read FILE runs a file"),
-    (
-        &["create", "database"],
-        ".use NAME creates the database if it does not exist",
-    ),
-    (&["drop", "database"], ".drop NAME --yes deletes a database"),
-    (&["set"], "use a PRAGMA or a shell command; see .help"),
-];
-
 /// Returns a suggestion if the statement is a command of another shell.
 pub(super) fn suggestion(sql: &str) -> Option<&'static str> {
-    let words: Vec<_> = tokens(sql).take(2).collect();
-    let begins = |known: &[&str]| {
-        let pairs = known.iter().zip(&words);
-        words.len() >= known.len()
-            && pairs
-                .into_iter()
-                .all(|(word, token)| token.is_keyword(sql, word))
-    };
-    let found = FOREIGN_COMMANDS.iter().find(|(known, _)| begins(known));
-    found.map(|(_, suggestion)| *suggestion)
+    let mut words = tokens(sql).map(|token| token.text(sql).to_ascii_lowercase());
+    let (first, second) = (words.next()?, words.next().unwrap_or_default());
+    Some(match (first.as_str(), second.as_str()) {
+        ("use" | "connect", _) => ".use NAME switches to another database",
+        ("show", _) => "use .tables, .databases, .schema NAME or .indexes",
+        ("describe" | "desc", _) => ".schema NAME shows the definition of a table",
+        ("source", _) => ".read FILE runs a file",
+        ("create", "database") => ".use NAME creates the database if it does not exist",
+        ("drop", "database") => ".drop NAME --yes deletes a database",
+        ("set", _) => "use a PRAGMA or a shell command; see .help",
+        _ => return None,
+    })
 }
 
 /// Returns two lines: the offending line of the statement, and a caret below it.

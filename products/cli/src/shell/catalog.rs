@@ -135,27 +135,22 @@ pub async fn table_names(connection: &mut ReconnectingSession) -> Result<TableNa
 /// # Errors
 /// Same as [`ReconnectingSession::run`].
 pub async fn columns(connection: &mut ReconnectingSession, table: &str) -> Result<Vec<String>> {
-    let rows = connection
-        .fetch(&format!(
-            "PRAGMA table_info({})",
-            literal::identifier(table)
-        ))
-        .await?;
-    let name = |row: Vec<Value>| match row.into_iter().nth(1) {
-        Some(Value::Text(name)) => Some(name),
-        _ => None,
-    };
-    Ok(rows.into_iter().filter_map(name).collect())
+    let sql = format!("PRAGMA table_info({})", literal::identifier(table));
+    Ok(texts_in(&connection.fetch(&sql).await?, 1))
 }
 
 /// Returns the string values in the first column of a result.
 async fn texts(connection: &mut ReconnectingSession, sql: &str) -> Result<Vec<String>> {
-    let rows = connection.fetch(sql).await?;
-    let first = |row: Vec<Value>| match row.into_iter().next() {
-        Some(Value::Text(text)) => Some(text),
+    Ok(texts_in(&connection.fetch(sql).await?, 0))
+}
+
+/// Returns the string values in one column of these rows.
+pub(super) fn texts_in(rows: &[Vec<Value>], column: usize) -> Vec<String> {
+    let text = |row: &Vec<Value>| match row.get(column) {
+        Some(Value::Text(text)) => Some(text.clone()),
         _ => None,
     };
-    Ok(rows.into_iter().filter_map(first).collect())
+    rows.iter().filter_map(text).collect()
 }
 
 /// Arranges names in columns like `ls`, or one per line if there is no terminal.

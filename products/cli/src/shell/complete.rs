@@ -56,12 +56,7 @@ impl Names {
                 words: Vec::new(),
             };
         }
-        let start = before
-            .char_indices()
-            .rev()
-            .take_while(|(_, c)| c.is_alphanumeric() || *c == '_' || *c == '$')
-            .last()
-            .map_or(before.len(), |(index, _)| index);
+        let start = before.trim_end_matches(is_in_word).len();
         let prefix = before.get(start..).unwrap_or("");
         let words = match before.get(..start).and_then(|text| text.strip_suffix('.')) {
             // After `name.`: the columns of that table, or of all tables if the name is an alias.
@@ -77,8 +72,7 @@ impl Names {
                 if is(&BEFORE_TABLES) {
                     self.tables_like(prefix)
                 } else if is(&["PRAGMA"]) {
-                    let pragmas = PRAGMAS.iter().filter(|name| begins_with(name, prefix));
-                    pragmas.map(|&name| name.to_owned()).collect()
+                    starting_with(PRAGMAS, prefix).collect()
                 } else {
                     self.words(prefix)
                 }
@@ -101,25 +95,16 @@ impl Names {
             .collect();
         words.sort_unstable();
         words.dedup();
-        let keywords = KEYWORDS
-            .iter()
-            .filter(|keyword| begins_with(keyword, prefix));
-        words.extend(keywords.map(|keyword| {
-            if lower {
-                keyword.to_lowercase()
-            } else {
-                (*keyword).to_owned()
-            }
-        }));
-        let functions = FUNCTIONS.iter().filter(|name| begins_with(name, prefix));
-        words.extend(functions.map(|&name| name.to_owned()));
+        let in_case = |word: String| if lower { word.to_lowercase() } else { word };
+        words.extend(starting_with(KEYWORDS, prefix).map(in_case));
+        words.extend(starting_with(FUNCTIONS, prefix));
         words.truncate(MAX_WORDS);
         words
     }
 
     fn qualified_columns(&self, qualifier: &str, prefix: &str) -> Vec<String> {
         let table = qualifier
-            .rsplit(|c: char| !(c.is_alphanumeric() || c == '_' || c == '$'))
+            .rsplit(|c| !is_in_word(c))
             .find(|word| !word.is_empty())
             .unwrap_or("");
         let named = self
@@ -138,18 +123,11 @@ impl Names {
     }
 
     fn complete_command(&self, before: &str) -> Completion {
-        let start = before.rfind(char::is_whitespace).map_or(0, |index| {
-            index.saturating_add(
-                before
-                    .get(index..)
-                    .and_then(|s| s.chars().next())
-                    .map_or(1, char::len_utf8),
-            )
-        });
+        let start = before.trim_end_matches(|c: char| !c.is_whitespace()).len();
         let prefix = before.get(start..).unwrap_or("");
         let mut earlier = before.get(..start).unwrap_or("").split_whitespace();
         let words: Vec<String> = match earlier.next() {
-            None => commands::names().collect(),
+            None | Some(".help") => commands::names().collect(),
             Some(".schema" | ".dump" | ".indexes" | ".indices" | ".tables") => {
                 self.tables.keys().cloned().collect()
             }
@@ -159,7 +137,6 @@ impl Names {
             }
             Some(".stale") => vec!["off".to_owned(), "unlimited".to_owned()],
             Some(".use" | ".open") => self.databases.clone(),
-            Some(".help") => commands::names().collect(),
             Some(".import") if earlier.any(|word| !word.starts_with('-')) => {
                 self.tables.keys().cloned().collect()
             }
@@ -175,6 +152,15 @@ impl Names {
             .collect();
         Completion::Words { start, words }
     }
+}
+
+fn is_in_word(c: char) -> bool {
+    c.is_alphanumeric() || c == '_' || c == '$'
+}
+
+fn starting_with(words: &[&str], prefix: &str) -> impl Iterator<Item = String> {
+    let words = words.iter().filter(move |word| begins_with(word, prefix));
+    words.map(|&word| word.to_owned())
 }
 
 fn begins_with(word: &str, prefix: &str) -> bool {

@@ -5,7 +5,7 @@
 
 use ferrolite_client::Staleness;
 
-use super::commands::{lookup, usage};
+use super::commands::lookup;
 use super::import::{self, ImportOptions};
 use super::staleness;
 use crate::render::{Mode, SPREADSHEET_MODE};
@@ -126,17 +126,15 @@ pub enum ParameterCommand {
 /// Returns a message for the user if the command is unknown or its arguments are invalid.
 pub fn parse(line: &str) -> Result<DotCommand, String> {
     let words = split_words(line.trim().trim_start_matches('.'))?;
-    let Some((name, arguments)) = words.split_first() else {
-        return Err("expected a command after the dot; .help lists the commands".to_owned());
-    };
-    let entry = lookup(name)?;
-    let (options, arguments) = match entry.name {
+    let entry = lookup(words.first().map_or("", String::as_str))?;
+    let arguments = words.get(1..).unwrap_or_default();
+    let (options, arguments) = match entry.name() {
         "dump" => take_options(arguments, &["data-only", "newlines", "nosys"]),
         "schema" => take_options(arguments, &["indent", "nosys"]),
         _ => (Vec::new(), arguments.to_vec()),
     };
     let arguments = arguments.as_slice();
-    let wrong = || format!("usage: {}", usage(entry));
+    let wrong = || format!("usage: {}", entry.usage);
     let none = |command: DotCommand| match arguments {
         [] => Ok(command),
         _ => Err(wrong()),
@@ -146,10 +144,7 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
         [one] => Ok(Some(one.clone())),
         _ => Err(wrong()),
     };
-    let required = || match arguments {
-        [one] => Ok(one.clone()),
-        _ => Err(wrong()),
-    };
+    let required = || optional()?.ok_or_else(wrong);
     // A name must not look like an option or a pipe command.
     let named = |name: String| match name.as_bytes() {
         [b'-', _, ..] => Err(format!("unknown option {name}; {}", wrong())),
@@ -163,15 +158,12 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
     };
     let name = || required().and_then(named);
     let optional_name = || optional()?.map(named).transpose();
-    let switch = || match arguments {
-        [word] => match word.to_ascii_lowercase().as_str() {
-            "on" | "yes" | "true" | "1" => Ok(true),
-            "off" | "no" | "false" | "0" => Ok(false),
-            _ => Err(wrong()),
-        },
+    let switch = || match required()?.to_ascii_lowercase().as_str() {
+        "on" | "yes" | "true" | "1" => Ok(true),
+        "off" | "no" | "false" | "0" => Ok(false),
         _ => Err(wrong()),
     };
-    match entry.name {
+    match entry.name() {
         "backup" | "save" => match arguments {
             // sqlite3 accepts a schema name here. Only `main` exists.
             [main, file] if main == "main" => named(file.clone()),
@@ -279,7 +271,7 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
 /// Whether the line is `.status`. It has no variant of its own, because programs match [`DotCommand`] exhaustively.
 pub(super) fn is_status(line: &str) -> bool {
     let name = line.trim_matches(|c: char| !c.is_alphabetic());
-    lookup(name).is_ok_and(|entry| entry.name == "status")
+    lookup(name).is_ok_and(|entry| entry.name() == "status")
 }
 
 /// Extracts these options from the arguments. As in sqlite3, they may have one dash or two.

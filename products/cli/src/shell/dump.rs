@@ -12,6 +12,7 @@
 use ferrolite_client::{RowStream, Transaction, TransactionMode};
 use ferrolite_wire::Value;
 
+use super::catalog::texts_in;
 use super::output::Output;
 use super::reconnect::ReconnectingSession;
 use crate::error::{Error, Result};
@@ -56,12 +57,10 @@ async fn dump_scope(
     output: &mut Output,
 ) -> Result<()> {
     if connection.in_transaction() {
-        return Err(Error::Input {
-            message: "a transaction is open".to_owned(),
-            advice: Some(
-                "COMMIT or ROLLBACK it first; a dump runs in its own transaction".to_owned(),
-            ),
-        });
+        return Err(Error::advised(
+            "a transaction is open",
+            "COMMIT or ROLLBACK it first; a dump runs in its own transaction",
+        ));
     }
     let session = connection.session().await?;
     let begun = session.transaction_with(TransactionMode::Deferred).await;
@@ -69,10 +68,10 @@ async fn dump_scope(
     let pattern = literal::text(table.unwrap_or("%"));
     let entries = read_entries(&mut transaction, &format!("tbl_name LIKE {pattern}")).await?;
     if let (Some(table), true) = (table, entries.is_empty()) {
-        return Err(Error::Input {
-            message: format!("no table matches {table}"),
-            advice: Some(".tables lists the tables".to_owned()),
-        });
+        return Err(Error::advised(
+            format!("no table matches {table}"),
+            ".tables lists the tables",
+        ));
     }
     let print = &mut |text: &str| output.print(text);
     if scope == DumpScope::All {
@@ -138,10 +137,11 @@ async fn write_rows(
     print: &mut impl FnMut(&str) -> Result<()>,
 ) -> Result<()> {
     let table_name = literal::identifier(table);
-    let columns = stored_columns(transaction, &table_name).await?;
-    let stored = columns.names.iter().map(|name| literal::identifier(name));
+    let columns = stored_columns(transaction, &table_name).await;
+    let (columns, some_generated) = columns.map_err(Error::Statement)?;
+    let stored = columns.iter().map(|name| literal::identifier(name));
     let names: Vec<String> = rowid.map(str::to_owned).into_iter().chain(stored).collect();
-    let list = (columns.some_generated || rowid.is_some()).then(|| names.join(","));
+    let list = (some_generated || rowid.is_some()).then(|| names.join(","));
     let inserts = Inserts::new(table, list.as_deref());
 
     let rows = StoredRows::open(transaction, "", &names, &table_name).await;
@@ -247,43 +247,21 @@ fn whole_value(name: &str) -> String {
     )
 }
 
-struct StoredColumns {
-    names: Vec<String>,
-    /// Whether the table has generated columns. They cannot be inserted into and are not in `names`.
-    some_generated: bool,
-}
-
+/// Returns the columns that can be inserted into, and whether the table also has generated ones.
 async fn stored_columns(
     transaction: &mut Transaction<'_>,
     table_name: &str,
-) -> Result<StoredColumns> {
-    // `table_xinfo` also lists generated columns, which `table_info` leaves out.
+) -> ferrolite_client::Result<(Vec<String>, bool)> {
     let info = format!("PRAGMA table_info({table_name})");
-    let stored = transaction
-        .query::<Vec<Value>>(&info, ())
-        .await
-        .map_err(Error::Statement)?;
+    let stored: Vec<Vec<Value>> = transaction.query(&info, ()).await?;
     if stored.is_empty() {
         // The engine does not describe a table whose name is empty.
-        let names = column_names(transaction, table_name).await;
-        return Ok(StoredColumns {
-            names: names.map_err(Error::Statement)?,
-            some_generated: false,
-        });
+        return Ok((column_names(transaction, table_name).await?, false));
     }
+    // `table_xinfo` also lists generated columns, which `table_info` leaves out.
     let extended = format!("PRAGMA table_xinfo({table_name})");
-    let all = transaction
-        .query::<Vec<Value>>(&extended, ())
-        .await
-        .map_err(Error::Statement)?;
-    let name = |row: &Vec<Value>| match row.get(1) {
-        Some(Value::Text(name)) => Some(name.clone()),
-        _ => None,
-    };
-    Ok(StoredColumns {
-        names: stored.iter().filter_map(name).collect(),
-        some_generated: all.len() > stored.len(),
-    })
+    let all: Vec<Vec<Value>> = transaction.query(&extended, ()).await?;
+    Ok((texts_in(&stored, 1), all.len() > stored.len()))
 }
 
 /// Converts a value to its stored form. `class` is the first letter of its storage class.

@@ -102,10 +102,7 @@ impl Editor {
         thread::Builder::new()
             .name("line-editor".to_owned())
             .spawn(move || prompt_loop.run(&queue))
-            .map_err(|source| Error::Terminal {
-                doing: "cannot start the line editor",
-                source,
-            })?;
+            .map_err(Error::terminal("cannot start the line editor"))?;
         Ok((Self { requests, names }, warning))
     }
 
@@ -230,10 +227,8 @@ fn interpret_input(read: rustyline::Result<String>, is_interrupted: bool) -> Res
 /// the handler. A dropped editor restores the handlers that it found, so a temporary editor is created before the real
 /// one and dropped after it. That restores the runtime's handlers.
 fn without_signals(config: rustyline::Config) -> Result<rustyline::Editor<SqlHelper, FileHistory>> {
-    crate::sys::install_terminal_signal_handlers().map_err(|source| Error::Terminal {
-        doing: "cannot wait for signals",
-        source,
-    })?;
+    crate::sys::install_terminal_signal_handlers()
+        .map_err(Error::terminal("cannot wait for signals"))?;
     let before = rustyline::DefaultEditor::new().map_err(terminal_error)?;
     let editor = rustyline::Editor::with_config(config).map_err(terminal_error)?;
     drop(before);
@@ -241,14 +236,10 @@ fn without_signals(config: rustyline::Config) -> Result<rustyline::Editor<SqlHel
 }
 
 fn terminal_error(error: ReadlineError) -> Error {
-    let source = match error {
+    Error::terminal("cannot edit lines on this terminal")(match error {
         ReadlineError::Io(source) => source,
         other => io::Error::other(other.to_string()),
-    };
-    Error::Terminal {
-        doing: "cannot edit lines on this terminal",
-        source,
-    }
+    })
 }
 
 /// Provides completion, and decides whether Enter ends the input.

@@ -81,10 +81,7 @@ impl Lines {
         thread::Builder::new()
             .name("script-reader".to_owned())
             .spawn(read_all)
-            .map_err(|source| Error::Terminal {
-                doing: "cannot start a thread to read the script",
-                source,
-            })?;
+            .map_err(Error::terminal("cannot start a thread to read the script"))?;
         Ok(Self {
             name,
             queue,
@@ -116,22 +113,22 @@ impl Lines {
         self.number = self.number.saturating_add(1);
         let text = String::from_utf8(bytes).map_err(|error| {
             let column = error.utf8_error().valid_up_to().saturating_add(1);
-            Error::Input {
-                message: format!(
+            Error::advised(
+                format!(
                     "{} line {}: byte {column} is not UTF-8",
                     self.name, self.number
                 ),
-                advice: Some("convert the file, for example with iconv -t UTF-8".to_owned()),
-            }
+                "convert the file, for example with iconv -t UTF-8",
+            )
         })?;
         if self.number == 1 && comment_hides_lines(&text) {
-            return Err(Error::Input {
-                message: format!(
+            return Err(Error::advised(
+                format!(
                     "{} line 1: lines end with CR, which does not end a comment",
                     self.name
                 ),
-                advice: Some("save the file with LF or CRLF line endings".to_owned()),
-            });
+                "save the file with LF or CRLF line endings",
+            ));
         }
         Ok(Some((self.number, text)))
     }

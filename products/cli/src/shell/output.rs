@@ -13,17 +13,12 @@ pub struct Output {
     sink: Sink,
     /// Whether nothing has been written yet.
     is_empty: bool,
+    is_terminal: bool,
 }
 
 enum Sink {
-    Standard {
-        out: BufWriter<io::Stdout>,
-        is_terminal: bool,
-    },
-    File {
-        out: BufWriter<File>,
-        path: PathBuf,
-    },
+    Standard(BufWriter<io::Stdout>),
+    File(BufWriter<File>, PathBuf),
 }
 
 impl Default for Output {
@@ -35,13 +30,10 @@ impl Default for Output {
 impl Output {
     /// Standard output.
     pub fn standard() -> Self {
-        let is_terminal = io::stdout().is_terminal();
         Self {
+            sink: Sink::Standard(BufWriter::new(io::stdout())),
             is_empty: true,
-            sink: Sink::Standard {
-                out: BufWriter::new(io::stdout()),
-                is_terminal,
-            },
+            is_terminal: io::stdout().is_terminal(),
         }
     }
 
@@ -58,23 +50,15 @@ impl Output {
             .open(&path);
         let file = file.map_err(Error::file("cannot create", &path))?;
         Ok(Self {
+            sink: Sink::File(BufWriter::new(file), path),
             is_empty: true,
-            sink: Sink::File {
-                out: BufWriter::new(file),
-                path,
-            },
+            is_terminal: false,
         })
     }
 
     /// Whether the output is a terminal.
     pub fn is_terminal(&self) -> bool {
-        matches!(
-            self.sink,
-            Sink::Standard {
-                is_terminal: true,
-                ..
-            }
-        )
+        self.is_terminal
     }
 
     /// Returns the terminal's width, or `None` if this is not a terminal. An unknown width counts as 80 columns.
@@ -92,7 +76,7 @@ impl Output {
     /// The file's name, or `stdout`.
     pub fn name(&self) -> String {
         match &self.sink {
-            Sink::File { path, .. } => path.display().to_string(),
+            Sink::File(_, path) => path.display().to_string(),
             _ => "stdout".to_owned(),
         }
     }
@@ -101,8 +85,8 @@ impl Output {
     pub fn writer(&mut self) -> &mut dyn Write {
         self.is_empty = false;
         match &mut self.sink {
-            Sink::Standard { out, .. } => out,
-            Sink::File { out, .. } => out,
+            Sink::Standard(out) => out,
+            Sink::File(out, _) => out,
         }
     }
 
@@ -135,8 +119,8 @@ impl Output {
     /// Fails if the output cannot be written.
     pub fn flush(&mut self) -> Result<()> {
         let flushed = match &mut self.sink {
-            Sink::Standard { out, .. } => out.flush(),
-            Sink::File { out, .. } => out.flush(),
+            Sink::Standard(out) => out.flush(),
+            Sink::File(out, _) => out.flush(),
         };
         flushed.map_err(|source| self.error(source))
     }
@@ -144,11 +128,7 @@ impl Output {
     /// Wraps an I/O error of this output.
     pub fn error(&self, source: io::Error) -> Error {
         match &self.sink {
-            Sink::File { path, .. } => Error::File {
-                doing: "cannot write",
-                path: path.clone(),
-                source,
-            },
+            Sink::File(_, path) => Error::file("cannot write", path)(source),
             _ => Error::output(source),
         }
     }

@@ -7,6 +7,7 @@ use std::io::{self, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
 
 use super::output::Output;
+use crate::error::{Error, Result};
 
 /// The number of terminal lines reserved for the summary and the prompt.
 const LINES_BELOW: usize = 2;
@@ -74,8 +75,17 @@ impl<'o> Paged<'o> {
         self.output
     }
 
+    /// Ends a result whose last write returned `written`. That error is ignored if the user has quit the pager.
+    pub(super) fn finish(self, written: io::Result<()>) -> Result<()> {
+        let written = match self.user_quit {
+            true => Ok(()),
+            false => written.map_err(|source| self.output.error(source)),
+        };
+        written.and(self.close().map_err(Error::output))
+    }
+
     /// Writes the buffered output, or waits until the user quits the pager.
-    pub(super) fn finish(mut self) -> io::Result<()> {
+    fn close(mut self) -> io::Result<()> {
         self.waiting = None;
         self.release()?;
         if let Some((mut program, input)) = self.running.take() {
@@ -148,7 +158,7 @@ mod tests {
                 writeln!(paged, "{line}").unwrap();
             }
             assert!(!paged.user_quit());
-            paged.finish().unwrap();
+            paged.close().unwrap();
         };
         show(4, &mut output);
         assert!(!path("paged").exists());
@@ -166,7 +176,7 @@ mod tests {
         let mut output = Output::file(&file).unwrap();
         let mut paged = Paged::with_lines(&mut output, None, Some(1));
         paged.write_all(b"1\n2\n3\n").unwrap();
-        paged.finish().unwrap();
+        paged.close().unwrap();
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "1\n2\n3\n");
     }
 }

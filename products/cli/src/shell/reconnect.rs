@@ -124,7 +124,7 @@ impl ReconnectingSession {
     async fn connect_with(builder: Builder, target: Target, notify: fn(&str)) -> Result<Self> {
         let builder = builder.database(&target.database);
         let source = match target.staleness {
-            None => Source::Leader(connect(&builder).await?),
+            None => Source::Leader(cluster::connect_with(builder.clone()).await?),
             Some(staleness) => {
                 let reader = builder.clone().connect_stale(staleness).await;
                 Source::Any(reader.map_err(Error::client("cannot connect"))?)
@@ -161,7 +161,7 @@ impl ReconnectingSession {
     pub async fn client(&self) -> Result<Client> {
         match self.known_client() {
             Some(client) => Ok(client.clone()),
-            None => connect(&self.builder).await,
+            None => cluster::connect_with(self.builder.clone()).await,
         }
     }
 
@@ -177,6 +177,11 @@ impl ReconnectingSession {
                 listed.map_err(Error::client("cannot list the databases"))
             }
         }
+    }
+
+    /// Returns the target, for another connection to the same database.
+    pub(super) fn target(&self) -> Target {
+        self.target.clone()
     }
 
     /// Returns the seed addresses and the access settings.
@@ -217,7 +222,7 @@ impl ReconnectingSession {
         let database = database.to_owned();
         self.go_to(Target {
             database,
-            ..self.target.clone()
+            ..self.target()
         })
         .await
     }
@@ -229,7 +234,7 @@ impl ReconnectingSession {
     pub async fn set_staleness(&mut self, staleness: Option<Staleness>) -> Result<()> {
         self.go_to(Target {
             staleness,
-            ..self.target.clone()
+            ..self.target()
         })
         .await
     }
@@ -342,7 +347,7 @@ impl ReconnectingSession {
             if let Some(error) = self.drop_dead_session().await
                 && control.is_none()
             {
-                return Err(statement_error(error));
+                return Err(Error::Statement(error));
             }
             if self.session.is_none() {
                 self.contract.lose(&ferrolite_client::Error::Closed);
@@ -352,7 +357,7 @@ impl ReconnectingSession {
                 Ok(Admission::Send) => self.has_engine_failed = false,
                 Ok(Admission::Skip) => return Ok(StatementOutcome::Nothing),
                 Err(_) if is_lost => return Err(self.transaction_lost(cause)),
-                Err(error) => return Err(statement_error(error)),
+                Err(error) => return Err(Error::Statement(error)),
             }
             let mut progress = Progress {
                 sink,
@@ -360,19 +365,16 @@ impl ReconnectingSession {
                 sink_error: None,
             };
             let session = self.open().await?;
-            let ran = if kind.returns_rows {
-                match progress.query(session, sql, values).await {
-                    Err(error) if has_no_columns(&error) => session
-                        .execute(sql, values)
-                        .await
-                        .map(StatementOutcome::Changed),
-                    queried => queried,
-                }
-            } else {
-                session
+            let queried = match kind.returns_rows {
+                true => Some(progress.query(session, sql, values).await),
+                false => None,
+            };
+            let ran = match queried {
+                Some(ran) if !ran.as_ref().is_err_and(has_no_columns) => ran,
+                _ => session
                     .execute(sql, values)
                     .await
-                    .map(StatementOutcome::Changed)
+                    .map(StatementOutcome::Changed),
             };
             let rows = progress.rows;
             if let Some(error) = progress.sink_error {
@@ -405,7 +407,7 @@ impl ReconnectingSession {
                 Verdict::Lost(error) => cause = Some(error),
                 Verdict::Repeat(_) if rows == 0 && attempt < MAX_ATTEMPTS => {}
                 Verdict::Fail(error) | Verdict::Repeat(error) => {
-                    return Err(statement_error(error));
+                    return Err(Error::Statement(error));
                 }
             }
         }
@@ -488,19 +490,11 @@ impl ReconnectingSession {
             _ if self.has_engine_failed => ENGINE_RESTARTED.to_owned(),
             _ => "the connection to the server was lost".to_owned(),
         };
-        Error::Input {
-            message: format!("{cause}, and the open transaction was rolled back"),
-            advice: Some(advice.to_owned()),
-        }
+        Error::advised(
+            format!("{cause}, and the open transaction was rolled back"),
+            advice,
+        )
     }
-}
-
-async fn connect(builder: &Builder) -> Result<Client> {
-    builder
-        .clone()
-        .connect()
-        .await
-        .map_err(Error::client("cannot connect"))
 }
 
 /// Returns a builder with the shell's settings.
@@ -520,11 +514,6 @@ fn leader_lost(error: &ferrolite_client::Error) -> bool {
 /// in advance whether a PRAGMA that sets a value returns a row.
 fn has_no_columns(error: &ferrolite_client::Error) -> bool {
     matches!(error, ferrolite_client::Error::Server { message, .. } if message == "not an error")
-}
-
-/// Wraps a statement's error. The server's message needs no further context.
-fn statement_error(source: ferrolite_client::Error) -> Error {
-    Error::Statement(source)
 }
 
 /// Forwards rows to a sink and counts them.

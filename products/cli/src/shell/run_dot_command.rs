@@ -86,9 +86,7 @@ impl Shell {
             }
             DotCommand::Backup(file) => self.back_up(file).await?,
             DotCommand::Use(database) => {
-                if self.connection.in_transaction() {
-                    return Err(transaction_is_open());
-                }
+                self.refuse_in_transaction()?;
                 self.connection.use_database(&database).await?;
                 self.mention_file().await;
             }
@@ -97,9 +95,7 @@ impl Shell {
                 self.output.print(&format!("{shown}\n"))?;
             }
             DotCommand::Stale(Some(staleness)) => {
-                if self.connection.in_transaction() {
-                    return Err(transaction_is_open());
-                }
+                self.refuse_in_transaction()?;
                 self.connection.set_staleness(staleness).await?;
             }
             DotCommand::Tables(pattern) => {
@@ -137,9 +133,7 @@ impl Shell {
                 dump::dump_rows(&mut self.connection, table.as_deref(), &mut self.output).await?
             }
             DotCommand::Import(mut options) => {
-                if self.connection.in_transaction() {
-                    return Err(transaction_is_open());
-                }
+                self.refuse_in_transaction()?;
                 if let (None, Some(text)) = (options.separator, self.settings.separator()) {
                     let separator = import::options::separator(text).map_err(Error::input)?;
                     options.separator = Some(separator);
@@ -218,14 +212,14 @@ impl Shell {
         let found = deletion::find(&client, name).await?;
         if !yes {
             let size = crate::progress::bytes(found.size_bytes);
-            return Err(Error::Input {
-                message: format!("this permanently deletes {name}, {size}, on all nodes"),
-                advice: Some(format!("to confirm, run: .drop '{name}' --yes")),
-            });
+            return Err(Error::advised(
+                format!("this permanently deletes {name}, {size}, on all nodes"),
+                format!("to confirm, run: .drop '{name}' --yes"),
+            ));
         }
         let is_open = name == self.connection.database();
-        if is_open && self.connection.in_transaction() {
-            return Err(transaction_is_open());
+        if is_open {
+            self.refuse_in_transaction()?;
         }
         deletion::delete(&client, name).await?;
         if is_open {
@@ -283,10 +277,10 @@ impl Shell {
     /// Runs `.backup`, which exports an SQLite file.
     async fn back_up(&mut self, file: String) -> Result<()> {
         if Path::new(&file).exists() {
-            return Err(Error::Input {
-                message: format!("{file} exists"),
-                advice: Some("choose another name, or delete it first".to_owned()),
-            });
+            return Err(Error::advised(
+                format!("{file} exists"),
+                "choose another name, or delete it first",
+            ));
         }
         let (addresses, access) = self.connection.servers();
         export::run_as_sqlite(ExportArgs {
@@ -322,12 +316,15 @@ impl Shell {
         let written = report.write(&format, self.output.writer());
         written.map_err(|source| self.output.error(source))
     }
-}
 
-fn transaction_is_open() -> Error {
-    Error::Input {
-        message: "a transaction is open".to_owned(),
-        advice: Some("COMMIT or ROLLBACK it first".to_owned()),
+    fn refuse_in_transaction(&self) -> Result<()> {
+        match self.connection.in_transaction() {
+            true => Err(Error::advised(
+                "a transaction is open",
+                "COMMIT or ROLLBACK it first",
+            )),
+            false => Ok(()),
+        }
     }
 }
 

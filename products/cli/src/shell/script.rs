@@ -250,14 +250,14 @@ impl Shell {
         // The failure may have ended the user's transaction. Outside a transaction, a failed undo is expected.
         let is_over = is_lost || (in_transaction && undone.is_err());
         let error = match error {
-            Error::Statement(source) if source.is_outcome_unknown() => Error::Input {
-                message: source.to_string(),
-                advice: Some(format!(
+            Error::Statement(source) if source.is_outcome_unknown() => Error::advised(
+                source.to_string(),
+                format!(
                     "the outcome is unknown for this batch of {} statements, which is atomic: check whether it was \
                      applied",
                     statements.len()
-                )),
-            },
+                ),
+            ),
             error if is_over => error,
             _ => return Ok(false),
         };

@@ -67,15 +67,7 @@ impl ToOutput<'_> {
             Some(renderer) if !self.paged.user_quit() => renderer.finish(&mut self.paged),
             _ => Ok(()),
         };
-        let user_quit = self.paged.user_quit();
-        let failed = |source| self.paged.output().error(source);
-        let rendered = rendered.map_err(failed);
-        let finished = self.paged.finish().map_err(Error::output);
-        if user_quit {
-            finished
-        } else {
-            rendered.and(finished)
-        }
+        self.paged.finish(rendered)
     }
 }
 
@@ -174,14 +166,7 @@ impl Shell {
         };
         let mut paged = Paged::new(&mut self.output, pager);
         let written = paged.write_all(text.as_bytes());
-        let user_quit = paged.user_quit();
-        let failed = written.map_err(|source| paged.output().error(source));
-        let finished = paged.finish().map_err(Error::output);
-        if user_quit {
-            finished
-        } else {
-            failed.and(finished)
-        }
+        paged.finish(written)
     }
 
     /// Prints the summary line below a result.

@@ -35,19 +35,11 @@ impl States<'_> {
         let leader = self.leader?;
         let follows = |state: &&Json| number(state, "/leader/id") == Some(leader);
         let followers = self.all.iter().copied().filter(follows);
-        let reported = self
-            .leading()
-            .into_iter()
-            .chain(followers)
-            .find_map(|state| {
-                let reason = text(state, "/backup_health/stopped")?;
-                Some((
-                    reason.to_owned(),
-                    number(state, "/backup_health/behind_seconds"),
-                ))
-            });
-        if reported.is_some() {
-            return reported;
+        for state in self.leading().into_iter().chain(followers) {
+            if let Some(reason) = text(state, "/backup_health/stopped") {
+                let behind = number(state, "/backup_health/behind_seconds");
+                return Some((reason.to_owned(), behind));
+            }
         }
         // Earlier releases neither assess the backup nor announce that they have one.
         let leading = self.leading()?;

@@ -9,8 +9,7 @@ use crate::probe::ClusterProbe;
 pub(super) fn clusters(probe: &ClusterProbe) -> Option<Error> {
     let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for answer in &probe.answers {
-        let state = answer.result.as_ref().ok().and_then(|it| it.state.as_ref());
-        if let Some(cluster) = state.and_then(|state| state.get("cluster")?.as_str()) {
+        if let Some(cluster) = answer.state("/cluster").and_then(|it| it.as_str()) {
             nodes.entry(cluster).or_default().push(&answer.address);
         }
     }

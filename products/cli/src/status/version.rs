@@ -6,8 +6,7 @@ use crate::probe::{ClusterProbe, NodeProbe};
 
 /// The version that a node reports.
 pub(super) fn current(answer: &NodeProbe) -> Option<&str> {
-    let state = answer.result.as_ref().ok()?.state.as_ref()?;
-    state.get("version")?.as_str()
+    answer.state("/version")?.as_str()
 }
 
 /// The version with which a node last connected to the leader, or else to another node.

@@ -7,12 +7,13 @@ use clap::Args;
 use ferrolite_client::{Client, ConversionOptions};
 use ferrolite_dqlite_files::{self as dqlite, Database, Directory};
 use ferrolite_pager::FileNames;
+use ferrolite_wal::backend::paths;
 use tempfile::TempDir;
 
 use super::import::pages::{Options, load, refuse_existing};
 use crate::cluster;
 use crate::error::{Error, Result};
-use crate::interrupt::Interrupts;
+use crate::interrupt::interruptible;
 use crate::servers::Servers;
 
 /// The arguments of `ferrolite import-dqlite`.
@@ -59,7 +60,7 @@ pub struct ImportDqliteArgs {
 /// Fails if the directory is not a dqlite directory, is in use or is corrupt, if the cluster is unreachable, or if it
 /// rejects a database. A rejected database does not prevent the import of the others.
 pub async fn run(args: ImportDqliteArgs) -> Result<()> {
-    Interrupts::listen().or_interrupt(import(args)).await
+    interruptible(import(args)).await
 }
 
 async fn import(args: ImportDqliteArgs) -> Result<()> {
@@ -103,8 +104,7 @@ fn temporary_beside(new: &Path) -> Result<TempDir> {
     if new.symlink_metadata().is_ok() {
         return Err(Error::input(format!("{} already exists", new.display())));
     }
-    let parent = new.parent().filter(|parent| !parent.as_os_str().is_empty());
-    temporary(parent.unwrap_or(Path::new(".")))
+    temporary(paths::parent(new))
 }
 
 /// Imports the databases one by one, and continues after a rejected one.
@@ -237,13 +237,10 @@ fn explain(error: dqlite::Error) -> Error {
             };
             Error::file(doing, place.path.to_path_buf())(source)
         }
-        dqlite::Error::Damaged { .. } => Error::Input {
-            message: format!("the directory is corrupt, and nothing was imported: {error}"),
-            advice: Some(
-                "use the data directory of another server of that cluster, if there is one"
-                    .to_owned(),
-            ),
-        },
+        dqlite::Error::Damaged { .. } => Error::advised(
+            format!("the directory is corrupt, and nothing was imported: {error}"),
+            "use the data directory of another server of that cluster, if there is one",
+        ),
         other => Error::input(other.to_string()),
     }
 }

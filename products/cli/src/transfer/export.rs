@@ -22,7 +22,7 @@ pub use self::partial_file::refuse_leftovers;
 use super::rate;
 use crate::cluster;
 use crate::error::{Error, Result};
-use crate::interrupt::Interrupts;
+use crate::interrupt::interruptible;
 use crate::render::cell::escape_controls;
 use crate::servers::Servers;
 
@@ -137,9 +137,7 @@ impl Job {
 
     pub(crate) async fn run(self) -> Result<()> {
         // On Ctrl-C, dropping the partial file removes it.
-        Interrupts::listen()
-            .or_interrupt(Box::pin(self.export()))
-            .await
+        interruptible(Box::pin(self.export())).await
     }
 
     /// Returns the format, provided that it can hold the selection.
@@ -175,10 +173,7 @@ impl Job {
             ),
             _ => return Ok(format),
         };
-        Err(Error::Input {
-            message: message.to_owned(),
-            advice: Some(advice.to_owned()),
-        })
+        Err(Error::advised(message, advice))
     }
 
     async fn export(&self) -> Result<()> {
@@ -248,13 +243,13 @@ async fn refuse_unknown(client: &Client, database: &str) -> Result<()> {
         return Ok(());
     }
     let names: Vec<String> = listed.into_iter().map(|known| known.name).collect();
-    Err(Error::Input {
-        message: format!("the cluster has no database {database}"),
-        advice: Some(match names.as_slice() {
+    Err(Error::advised(
+        format!("the cluster has no database {database}"),
+        match names.as_slice() {
             [] => "the cluster has no databases".to_owned(),
             names => format!("its databases are {}", names.join(", ")),
-        }),
-    })
+        },
+    ))
 }
 
 fn failed(what: &str) -> impl FnOnce(ferrolite_client::Error) -> Error {

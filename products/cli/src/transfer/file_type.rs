@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use crate::error::Error;
+use crate::sql::lexer::tokens;
 use crate::sql::literal;
 
 /// The number of leading bytes needed for detection.
@@ -64,25 +65,19 @@ const OTHER: &[(&[u8], &str)] = &[
     (b"PGDMP", POSTGRES),
     (b"\0\x01\0\0Standard ", ACCESS),
 ];
-/// The first and second words of SQL statements. A table's header may begin with one of these words, but not with a
-/// pair.
-const STATEMENTS: &[(&str, &[&str])] = &[
-    (
-        "BEGIN",
-        &["TRANSACTION", "IMMEDIATE", "EXCLUSIVE", "DEFERRED", ";"],
-    ),
-    (
-        "CREATE",
-        &[
+/// Whether a text begins like an SQL statement. A table's header may begin with one of these words, but not with a pair.
+fn is_statement(text: &str) -> bool {
+    let mut words = tokens(text).map(|token| token.text(text).to_ascii_uppercase());
+    let [first, second] = [words.next(), words.next()].map(Option::unwrap_or_default);
+    let followers: &[&str] = match first.as_str() {
+        "BEGIN" => &["TRANSACTION", "IMMEDIATE", "EXCLUSIVE", "DEFERRED", ";"],
+        "CREATE" => &[
             "TABLE", "VIRTUAL", "TEMP", "INDEX", "UNIQUE", "VIEW", "TRIGGER", "DATABASE", "SCHEMA",
         ],
-    ),
-    ("DROP", &["TABLE", "INDEX", "VIEW", "TRIGGER", "DATABASE"]),
-    ("INSERT", &["INTO", "OR"]),
-    ("REPLACE", &["INTO"]),
-    (
-        "PRAGMA",
-        &[
+        "DROP" => &["TABLE", "INDEX", "VIEW", "TRIGGER", "DATABASE"],
+        "INSERT" => &["INTO", "OR"],
+        "REPLACE" => &["INTO"],
+        "PRAGMA" => &[
             "FOREIGN_KEYS",
             "JOURNAL_MODE",
             "ENCODING",
@@ -90,8 +85,10 @@ const STATEMENTS: &[(&str, &[&str])] = &[
             "PAGE_SIZE",
             "SYNCHRONOUS",
         ],
-    ),
-];
+        _ => &[],
+    };
+    followers.contains(&second.as_str())
+}
 
 /// Reads the leading bytes that [`FileType::of`] needs.
 ///
@@ -138,43 +135,32 @@ impl FileType {
         let file = path.display();
         let quoted = shell_word(&file.to_string());
         let import = format!("ferrolite import {quoted} --database NAME");
-        let (what, advice) = match self {
-            Self::Database => (
-                "is an SQLite database",
-import,
+        let is = |what: &str, advice: &str| Error::advised(format!("{file} is {what}"), advice);
+        match self {
+            Self::Database => is("an SQLite database", &import),
+            Self::Text => is(
+                "a text file, not an SQLite database",
+                &format!("if it is a CSV or TSV file, run {import}"),
             ),
-            Self::Text => (
-                "is a text file, not an SQLite database",
-                format!("if it is a CSV or TSV file, run {import}"),
+            Self::Dump if wanted == ExpectedType::Database => is("SQL", &import),
+            Self::Dump => is("SQL", &format!("run it: .read {quoted}")),
+            Self::ForeignDump(product) => is(
+                &format!("a dump of {product}, whose SQL dialect is not supported"),
+                "write each table as a CSV file, and import that",
             ),
-            Self::Dump => (
-                "is SQL",
-                match wanted {
-                    ExpectedType::Database => import,
-                    ExpectedType::Table => format!("run it: .read {quoted}"),
-                },
+            Self::Json => is("JSON", &import),
+            Self::Markup => is(
+                "HTML or XML",
+                "save it as xlsx or CSV UTF-8 in a spreadsheet program, and import that",
             ),
-            Self::ForeignDump(product) => {
-                return Error::Input {
-                    message: format!("{file} is a dump of {product}, whose SQL dialect is not supported"),
-                    advice: Some("write each table as a CSV file, and import that".to_owned()),
-                };
-            }
-            Self::Json => (
-                "is JSON",
-                import,
+            Self::Workbook(program) => is(
+                &format!("a workbook of {program}"),
+                "save it as xlsx without a password or as CSV UTF-8, and import that",
             ),
-            Self::Markup => (
-                "is HTML or XML",
-                "save it as xlsx or CSV UTF-8 in a spreadsheet program, and import that".to_owned(),
+            Self::Compressed(command) => is(
+                "compressed",
+                &format!("{command} {quoted}, then import the decompressed file"),
             ),
-            Self::Workbook(program) => {
-                return Error::Input {
-                    message: format!("{file} is a workbook of {program}"),
-                    advice: Some("save it as xlsx without a password or as CSV UTF-8, and import that".to_owned()),
-                };
-            }
-Self::Compressed(command) => ("is compressed", format!("{command} {quoted}, then import the decompressed file")),
             Self::Other(kind) => {
                 let way = match kind {
                     PARQUET => Some(format!(
@@ -185,23 +171,18 @@ Self::Compressed(command) => ("is compressed", format!("{command} {quoted}, then
                     ACCESS => Some("export each table from Access as a UTF-8 text file".to_owned()),
                     _ => None,
                 };
-                return Error::Input {
+                Error::Input {
                     message: format!("{file} is {kind}, which cannot be imported"),
                     advice: way.map(|way| format!("{way}, and import that")),
-                };
+                }
             }
-            Self::Unknown => (
+            Self::Unknown => is(
                 match wanted {
-                    ExpectedType::Database => "is not an SQLite database, or it is encrypted",
-                    ExpectedType::Table => "is not text",
+                    ExpectedType::Database => "not an SQLite database, or it is encrypted",
+                    ExpectedType::Table => "not text",
                 },
-                "if it is an encrypted database, decrypt it first, for example with SQLCipher's sqlcipher_export"
-                    .to_owned(),
+                "if it is an encrypted database, decrypt it first, for example with SQLCipher's sqlcipher_export",
             ),
-        };
-        Error::Input {
-            message: format!("{file} {what}"),
-            advice: Some(advice),
         }
     }
 }
@@ -253,36 +234,21 @@ fn text(text: &str) -> FileType {
         }
     }
     let text = text.trim_start_matches('\u{feff}').trim_start();
-    let begins = |with: &[&str]| {
-        let start: String = text
-            .chars()
-            .take(16)
-            .collect::<String>()
-            .to_ascii_lowercase();
-        with.iter().any(|with| start.starts_with(with))
+    let begins = |with: &str| {
+        let start = text.get(..with.len());
+        start.is_some_and(|start| start.eq_ignore_ascii_case(with))
     };
-    if begins(&["<!doctype", "<html", "<?xml", "<table"]) {
+    if ["<!doctype", "<html", "<?xml", "<table"]
+        .into_iter()
+        .any(begins)
+    {
         return FileType::Markup;
     }
     let mut after_bracket = text.chars().filter(|c| !c.is_whitespace());
     match (after_bracket.next(), after_bracket.next()) {
-        (Some('{'), Some('"' | '}')) | (Some('['), Some('{' | '[' | ']' | '"')) => {
-            return FileType::Json;
-        }
-        _ => {}
-    }
-    let mut tokens =
-        crate::sql::lexer::tokens(text).map(|token| token.text(text).to_ascii_uppercase());
-    let (first, second) = (tokens.next(), tokens.next());
-    let is_statement = STATEMENTS.iter().any(|(word, next)| {
-        first.as_deref() == Some(*word)
-            && second
-                .as_deref()
-                .is_some_and(|second| next.contains(&second))
-    });
-    match is_statement {
-        true => FileType::Dump,
-        false => FileType::Text,
+        (Some('{'), Some('"' | '}')) | (Some('['), Some('{' | '[' | ']' | '"')) => FileType::Json,
+        _ if is_statement(text) => FileType::Dump,
+        _ => FileType::Text,
     }
 }
 

@@ -126,10 +126,7 @@ impl HeaderError {
                 "restore it from a copy",
             ),
         };
-        Error::Input {
-            message,
-            advice: Some(advice.to_owned()),
-        }
+        Error::advised(message, advice)
     }
 }
 
@@ -193,16 +190,16 @@ fn refuse_leftover(path: &Path, suffix: &str, statement: &str) -> Result<()> {
     match first_byte(&beside) {
         // SQLite may keep a journal and zero its header. Such a journal is not hot.
         Ok(Some(0)) if suffix == "-journal" => Ok(()),
-        Ok(Some(_)) => Err(Error::Input {
-            message: format!(
+        Ok(Some(_)) => Err(Error::advised(
+            format!(
                 "{} holds changes that are not in the database file yet",
                 beside.display()
             ),
-            advice: Some(format!(
+            format!(
                 "close the programs that use the database, then run: sqlite3 '{}' '{statement}'",
                 path.display().to_string().replace('\'', "'\\''")
-            )),
-        }),
+            ),
+        )),
         Ok(None) => Ok(()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         Err(error) => Err(Error::file("cannot access", beside)(error)),

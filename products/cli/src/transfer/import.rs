@@ -19,7 +19,7 @@ use crate::cluster;
 use crate::deletion;
 use crate::error::{Error, Result};
 use crate::input::Input;
-use crate::interrupt::Interrupts;
+use crate::interrupt::interruptible;
 use crate::invocation::Started;
 use crate::servers::Servers;
 use crate::shell::import::{TableArgs, TableMode, import_table};
@@ -110,9 +110,7 @@ impl Job {
     }
 
     pub(crate) async fn run(self) -> Result<()> {
-        Interrupts::listen()
-            .or_interrupt(Box::pin(self.import(None)))
-            .await
+        interruptible(Box::pin(self.import(None))).await
     }
 
     async fn import(&self, done: Option<&str>) -> Result<()> {
@@ -212,10 +210,8 @@ impl Job {
 }
 
 fn already_exists(database: &str, further_advice: &str) -> Error {
-    Error::Input {
-        message: format!("the database {database} already exists"),
-        advice: Some(format!(
-            "choose another name, or replace it with --replace{further_advice}"
-        )),
-    }
+    Error::advised(
+        format!("the database {database} already exists"),
+        format!("choose another name, or replace it with --replace{further_advice}"),
+    )
 }

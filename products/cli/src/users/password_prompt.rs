@@ -16,10 +16,7 @@ pub(super) async fn ask(name: String) -> Result<String> {
 /// # Errors
 /// Fails if the input cannot be read or Ctrl-C is pressed.
 pub(crate) fn read_hidden(prompt: &str) -> Result<String> {
-    let failed = |source| Error::Terminal {
-        doing: "cannot read the password",
-        source,
-    };
+    let failed = Error::terminal("cannot read the password");
     let input = io::stdin();
     if !input.is_terminal() {
         return first_line(input.lock()).map_err(failed);

@@ -83,12 +83,9 @@ async fn database_names(connection: &ReconnectingSession) -> Option<Vec<String>>
 }
 
 async fn tables_of(connection: &ReconnectingSession, database: &str) -> Result<Vec<String>> {
-    let (servers, access) = connection.servers();
     let target = Target {
-        servers,
-        access,
         database: database.to_owned(),
-        staleness: connection.staleness(),
+        ..connection.target()
     };
     let mut other = ReconnectingSession::connect(target, |_| {}).await?;
     tables(&mut other, None).await
@@ -132,12 +129,12 @@ impl NewDatabase {
     }
 
     pub(in crate::shell) fn into_error(self) -> Error {
-        Error::Input {
-            message: format!("the cluster has no database {}", self.name),
-            advice: Some(match self.similar {
+        Error::advised(
+            format!("the cluster has no database {}", self.name),
+            match self.similar {
                 Some(similar) => format!("did you mean {similar}?"),
                 None => ".databases lists the databases".to_owned(),
-            }),
-        }
+            },
+        )
     }
 }

@@ -2,6 +2,7 @@
 
 use super::fields::FieldType;
 use super::numbers::{self, Class, EXACT_INTEGERS, Number};
+use super::options::ImportOptions;
 use super::tally::{Seen, Tally};
 use super::types::{self, ColumnType};
 use crate::shell::runner::counted;
@@ -354,9 +355,10 @@ impl ColumnStats {
         ))
     }
 
-    /// Returns a note if a text column contains what databases and R write for NULL.
-    pub(super) fn note_text_markers(&self, name: &str) -> Option<String> {
-        let marker = self.unquoted_nulls.any()?;
+    /// Returns a note if a text column contains what databases and R write for NULL, unless the user has chosen the marker.
+    pub(super) fn note_text_markers(&self, name: &str, options: &ImportOptions) -> Option<String> {
+        let marker = self.unquoted_nulls.any();
+        let marker = marker.filter(|_| options.null_text.is_none())?;
         Some(format!(
             "{name}: {marker} is stored as text; if that marks a missing value, use --null {}",
             shell_word(&marker.text)

@@ -83,10 +83,10 @@ pub async fn import_table(
     mode: TableMode,
 ) -> Result<()> {
     let Some(table) = args.table.as_deref().or(input.stem()) else {
-        return Err(Error::Input {
-            message: format!("cannot derive a table name from {}", input.name()),
-            advice: Some("name the table with --table".to_owned()),
-        });
+        return Err(Error::advised(
+            format!("cannot derive a table name from {}", input.name()),
+            "name the table with --table",
+        ));
     };
     let options = ImportOptions {
         file: input.name().to_owned(),

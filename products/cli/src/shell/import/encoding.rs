@@ -26,7 +26,7 @@ pub enum Encoding {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Table {
     name: &'static str,
-    /// 128 characters, with U+FFFD for unassigned bytes. Empty for an encoding of several bytes, which `encoding_rs` decodes.
+    /// 128 characters, with U+FFFD for unassigned bytes. Empty for a [`standard`] encoding.
     high: &'static str,
 }
 
@@ -54,7 +54,8 @@ const ALIASES: &[(&str, &str)] = &[
     ("big5hkscs", "big5"),
 ];
 
-const fn multibyte(name: &'static str) -> Table {
+/// An encoding of the WHATWG standard, which `encoding_rs` provides.
+const fn standard(name: &'static str) -> Table {
     Table { name, high: "" }
 }
 
@@ -234,19 +235,22 @@ pub struct Decoder<R> {
 impl<R: Read> Decoder<R> {
     /// Reads from `source`, which must be positioned after the byte order mark.
     pub fn new(source: R, encoding: Encoding) -> Self {
-        let high = match encoding {
-            Encoding::Bytes(table) => table.high.chars().collect(),
-            _ => Vec::new(),
-        };
-        let multibyte = matches!(encoding, Encoding::Bytes(table) if table.high.is_empty())
-            .then(|| encoding_rs::Encoding::for_label(encoding.name().as_bytes()));
+        let (mut high, mut multibyte) = (Vec::new(), None);
+        if let Encoding::Bytes(table) = encoding {
+            match encoding_rs::Encoding::for_label(table.name.as_bytes()) {
+                Some(known) if known.is_single_byte() => {
+                    let bytes = Vec::from_iter(128..=u8::MAX);
+                    high.extend(known.decode_without_bom_handling(&bytes).0.chars());
+                }
+                Some(known) => multibyte = Some(known.new_decoder_without_bom_handling()),
+                None => high.extend(table.high.chars()),
+            }
+        }
         Self {
             source,
             encoding,
             high,
-            multibyte: multibyte
-                .flatten()
-                .map(|it| it.new_decoder_without_bom_handling()),
+            multibyte,
             rest: Vec::new(),
             text: Vec::new(),
             served: 0,
@@ -284,7 +288,8 @@ impl<R: Read> Decoder<R> {
                         0..=127 => Some(char::from(byte)),
                         _ => self.high.get(usize::from(byte & 127)).copied(),
                     };
-                    self.put(c.filter(|c| *c != char::REPLACEMENT_CHARACTER));
+                    // Text files do not contain the control characters above ASCII.
+                    self.put(c.filter(|c| !matches!(c, '\u{80}'..='\u{9f}' | '\u{fffd}')));
                 }
                 return;
             }
@@ -344,50 +349,24 @@ impl<R: Read> Read for Decoder<R> {
     }
 }
 
-/// From the Unicode Consortium's mappings. Control characters are omitted, because text files do not contain them.
-#[rustfmt::skip]
+/// The code pages of DOS that `encoding_rs` lacks are from the Unicode Consortium's mappings.
 const TABLES: &[Table] = &[
-    multibyte("shift_jis"), multibyte("euc-jp"), multibyte("iso-2022-jp"), multibyte("gb18030"), multibyte("big5"), multibyte("euc-kr"),
-    Table {
-        name: "windows-1250",
-        high: "€\u{fffd}‚\u{fffd}„…†‡\u{fffd}‰Š‹ŚŤŽŹ\u{fffd}‘’“”•–—\u{fffd}™š›śťžź\u{a0}ˇ˘Ł¤Ą¦§¨©Ş«¬\u{ad}®Ż°±˛ł´µ¶·¸ąş»Ľ˝ľżŔÁÂĂÄĹĆÇČÉĘËĚÍÎĎĐŃŇÓÔŐÖ×ŘŮÚŰÜÝŢßŕáâăäĺćçčéęëěíîďđńňóôőö÷řůúűüýţ˙",
-    },
-    Table {
-        name: "windows-1251",
-        high: "ЂЃ‚ѓ„…†‡€‰Љ‹ЊЌЋЏђ‘’“”•–—\u{fffd}™љ›њќћџ\u{a0}ЎўЈ¤Ґ¦§Ё©Є«¬\u{ad}®Ї°±Ііґµ¶·ё№є»јЅѕїАБВГДЕЖЗИЙКЛМНОПРСТУФХЦЧШЩЪЫЬЭЮЯабвгдежзийклмнопрстуфхцчшщъыьэюя",
-    },
-    Table {
-        name: "windows-1252",
-        high: "€\u{fffd}‚ƒ„…†‡ˆ‰Š‹Œ\u{fffd}Ž\u{fffd}\u{fffd}‘’“”•–—˜™š›œ\u{fffd}žŸ\u{a0}¡¢£¤¥¦§¨©ª«¬\u{ad}®¯°±²³´µ¶·¸¹º»¼½¾¿ÀÁÂÃÄÅÆÇÈÉÊËÌÍÎÏÐÑÒÓÔÕÖ×ØÙÚÛÜÝÞßàáâãäåæçèéêëìíîïðñòóôõö÷øùúûüýþÿ",
-    },
-    Table {
-        name: "windows-1253",
-        high: "€\u{fffd}‚ƒ„…†‡\u{fffd}‰\u{fffd}‹\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}‘’“”•–—\u{fffd}™\u{fffd}›\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{a0}΅Ά£¤¥¦§¨©\u{fffd}«¬\u{ad}®―°±²³΄µ¶·ΈΉΊ»Ό½ΎΏΐΑΒΓΔΕΖΗΘΙΚΛΜΝΞΟΠΡ\u{fffd}ΣΤΥΦΧΨΩΪΫάέήίΰαβγδεζηθικλμνξοπρςστυφχψωϊϋόύώ\u{fffd}",
-    },
-    Table {
-        name: "windows-1254",
-        high: "€\u{fffd}‚ƒ„…†‡ˆ‰Š‹Œ\u{fffd}\u{fffd}\u{fffd}\u{fffd}‘’“”•–—˜™š›œ\u{fffd}\u{fffd}Ÿ\u{a0}¡¢£¤¥¦§¨©ª«¬\u{ad}®¯°±²³´µ¶·¸¹º»¼½¾¿ÀÁÂÃÄÅÆÇÈÉÊËÌÍÎÏĞÑÒÓÔÕÖ×ØÙÚÛÜİŞßàáâãäåæçèéêëìíîïğñòóôõö÷øùúûüışÿ",
-    },
-    Table {
-        name: "windows-1257",
-        high: "€\u{fffd}‚\u{fffd}„…†‡\u{fffd}‰\u{fffd}‹\u{fffd}¨ˇ¸\u{fffd}‘’“”•–—\u{fffd}™\u{fffd}›\u{fffd}¯˛\u{fffd}\u{a0}\u{fffd}¢£¤\u{fffd}¦§Ø©Ŗ«¬\u{ad}®Æ°±²³´µ¶·ø¹ŗ»¼½¾æĄĮĀĆÄÅĘĒČÉŹĖĢĶĪĻŠŃŅÓŌÕÖ×ŲŁŚŪÜŻŽßąįāćäåęēčéźėģķīļšńņóōõö÷ųłśūüżž˙",
-    },
-    Table {
-        name: "iso-8859-2",
-        high: "\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{a0}Ą˘Ł¤ĽŚ§¨ŠŞŤŹ\u{ad}ŽŻ°ą˛ł´ľśˇ¸šşťź˝žżŔÁÂĂÄĹĆÇČÉĘËĚÍÎĎĐŃŇÓÔŐÖ×ŘŮÚŰÜÝŢßŕáâăäĺćçčéęëěíîďđńňóôőö÷řůúűüýţ˙",
-    },
-    Table {
-        name: "iso-8859-15",
-        high: "\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{fffd}\u{a0}¡¢£€¥Š§š©ª«¬\u{ad}®¯°±²³Žµ¶·ž¹º»ŒœŸ¿ÀÁÂÃÄÅÆÇÈÉÊËÌÍÎÏÐÑÒÓÔÕÖ×ØÙÚÛÜÝÞßàáâãäåæçèéêëìíîïðñòóôõö÷øùúûüýþÿ",
-    },
-    Table {
-        name: "koi8-r",
-        high: "─│┌┐└┘├┤┬┴┼▀▄█▌▐░▒▓⌠■∙√≈≤≥\u{a0}⌡°²·÷═║╒ё╓╔╕╖╗╘╙╚╛╜╝╞╟╠╡Ё╢╣╤╥╦╧╨╩╪╫╬©юабцдефгхийклмнопярстужвьызшэщчъЮАБЦДЕФГХИЙКЛМНОПЯРСТУЖВЬЫЗШЭЩЧЪ",
-    },
-    Table {
-        name: "macintosh",
-        high: "ÄÅÇÉÑÖÜáàâäãåçéèêëíìîïñóòôöõúùûü†°¢£§•¶ß®©™´¨≠ÆØ∞±≤≥¥µ∂∑∏π∫ªºΩæø¿¡¬√ƒ≈∆«»…\u{a0}ÀÃÕŒœ–—“”‘’÷◊ÿŸ⁄€‹›ﬁﬂ‡·‚„‰ÂÊÁËÈÍÎÏÌÓÔ\u{f8ff}ÒÚÛÙıˆ˜¯˘˙˚¸˝˛ˇ",
-    },
+    standard("shift_jis"),
+    standard("euc-jp"),
+    standard("iso-2022-jp"),
+    standard("gb18030"),
+    standard("big5"),
+    standard("euc-kr"),
+    standard("windows-1250"),
+    standard("windows-1251"),
+    standard("windows-1252"),
+    standard("windows-1253"),
+    standard("windows-1254"),
+    standard("windows-1257"),
+    standard("iso-8859-2"),
+    standard("iso-8859-15"),
+    standard("koi8-r"),
+    standard("macintosh"),
     Table {
         name: "cp437",
         high: "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜ¢£¥₧ƒáíóúñÑªº¿⌐¬½¼¡«»░▒▓│┤╡╢╖╕╣║╗╝╜╛┐└┴┬├─┼╞╟╚╔╩╦╠═╬╧╨╤╥╙╘╒╓╫╪┘┌█▄▌▐▀αßΓπΣσµτΦΘΩδ∞φε∩≡±≥≤⌠⌡÷≈°∙·√ⁿ²■\u{a0}",
@@ -400,10 +379,7 @@ const TABLES: &[Table] = &[
         name: "cp852",
         high: "ÇüéâäůćçłëŐőîŹÄĆÉĹĺôöĽľŚśÖÜŤťŁ×čáíóúĄąŽžĘę¬źČş«»░▒▓│┤ÁÂĚŞ╣║╗╝Żż┐└┴┬├─┼Ăă╚╔╩╦╠═╬¤đĐĎËďŇÍÎě┘┌█▄ŢŮ▀ÓßÔŃńňŠšŔÚŕŰýÝţ´\u{ad}˝˛ˇ˘§÷¸°¨˙űŘř■\u{a0}",
     },
-    Table {
-        name: "cp866",
-        high: "АБВГДЕЖЗИЙКЛМНОПРСТУФХЦЧШЩЪЫЬЭЮЯабвгдежзийклмноп░▒▓│┤╡╢╖╕╣║╗╝╜╛┐└┴┬├─┼╞╟╚╔╩╦╠═╬╧╨╤╥╙╘╒╓╫╪┘┌█▄▌▐▀рстуфхцчшщъыьэюяЁёЄєЇїЎў°∙·√№¤■\u{a0}",
-    },
+    standard("cp866"),
 ];
 
 #[cfg(test)]
@@ -461,11 +437,9 @@ mod tests {
     #[test]
     fn tables_are_whole() {
         for table in TABLES {
-            let is_multibyte = Decoder::new(&b""[..], Encoding::Bytes(table))
-                .multibyte
-                .is_some();
-            let expected = if is_multibyte { 0 } else { 128 };
-            assert_eq!(table.high.chars().count(), expected, "{}", table.name);
+            let decoder = Decoder::new(&b""[..], Encoding::Bytes(table));
+            let expected = if decoder.multibyte.is_some() { 0 } else { 128 };
+            assert_eq!(decoder.high.len(), expected, "{}", table.name);
             assert_eq!(Encoding::named(table.name), Ok(Encoding::Bytes(table)));
         }
     }

@@ -18,11 +18,22 @@ pub(super) struct Field {
     pub field_type: FieldType,
 }
 
-const ABSENT: Field = Field {
-    start: 0,
-    end: 0,
-    field_type: FieldType::Absent,
-};
+impl Field {
+    pub const fn new(start: usize, end: usize, field_type: FieldType) -> Self {
+        Self {
+            start,
+            end,
+            field_type,
+        }
+    }
+
+    /// Returns the field's part of its record's text.
+    pub fn of(self, text: &[u8]) -> &[u8] {
+        text.get(self.start..self.end).unwrap_or_default()
+    }
+}
+
+const ABSENT: Field = Field::new(0, 0, FieldType::Absent);
 
 /// What the file's syntax reveals about a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,11 +70,7 @@ impl Record {
     pub(super) fn set(&mut self, index: usize, field_type: FieldType, text: &str) {
         let start = self.text.len();
         self.text.extend_from_slice(text.as_bytes());
-        let field = Field {
-            start,
-            end: self.text.len(),
-            field_type,
-        };
+        let field = Field::new(start, self.text.len(), field_type);
         match self.fields.get_mut(index) {
             Some(slot) => *slot = field,
             None => {
@@ -87,7 +94,7 @@ impl Record {
 
     pub(super) fn retype_strings(&mut self, type_of: fn(&str) -> FieldType) {
         for field in &mut self.fields {
-            let text = self.text.get(field.start..field.end).unwrap_or_default();
+            let text = field.of(&self.text);
             if let (FieldType::String, Ok(text)) = (field.field_type, std::str::from_utf8(text)) {
                 field.field_type = type_of(text);
             }
@@ -119,10 +126,7 @@ impl Record {
 
     /// Returns the fields, which need not be valid UTF-8.
     pub fn fields(&self) -> impl Iterator<Item = &[u8]> {
-        let text = |field: &Field| self.text.get(field.start..field.end);
-        self.fields
-            .iter()
-            .map(move |field| text(field).unwrap_or_default())
+        self.fields.iter().map(|field| field.of(&self.text))
     }
 
     /// Returns the number of fields up to the last non-empty one.
@@ -136,10 +140,7 @@ impl Record {
 
     /// Whether an unquoted field contains a quote, which suggests a wrong separator.
     pub fn has_stray_quotes(&self) -> bool {
-        let has_quote = |field: &Field| {
-            let text = self.text.get(field.start..field.end).unwrap_or_default();
-            text.contains(&b'"')
-        };
+        let has_quote = |field: &Field| field.of(&self.text).contains(&b'"');
         self.fields
             .iter()
             .any(|field| field.field_type == FieldType::Plain && has_quote(field))

@@ -44,6 +44,17 @@ pub struct HeaderRow {
     pub notes: Vec<String>,
 }
 
+impl HeaderRow {
+    fn new(columns: Vec<String>, first_line: u64, notes: Vec<String>) -> Self {
+        Self {
+            columns,
+            first_line,
+            unnamed: None,
+            notes,
+        }
+    }
+}
+
 /// A record of the sample.
 pub struct SampleRecord {
     line: u64,
@@ -228,31 +239,27 @@ pub fn new_head(
             first.line
         )];
         let names = [&[ROW_NAME.to_owned()], first.used()].concat();
-        return Ok(HeaderRow {
-            columns: column_names(&names, names.len(), &mut notes),
-            first_line: first.next_position,
-            unnamed: None,
-            notes,
-        });
+        let columns = column_names(&names, names.len(), &mut notes);
+        return Ok(HeaderRow::new(columns, first.next_position, notes));
     }
     let head = match find_header(sample, usual) {
         _ if is_explicit => first,
         Some(head) => head,
         None => {
-            return Err(Error::Input {
-                message: format!(
+            return Err(Error::advised(
+                format!(
                     "{} line {}: {} of {usual} columns have no name",
                     source.name,
                     first.line,
                     usual.saturating_sub(first.filled()),
                 ),
-                advice: Some(format!(
+                format!(
                     "if the header row is further down, skip the lines above it, for example with --skip {}; to \
                      use this line and generate the names of the last columns, use --skip {}",
                     first.line,
                     first.line.saturating_sub(1)
-                )),
-            });
+                ),
+            ));
         }
     };
     if let Some((column, field)) = &head.odd
@@ -278,11 +285,8 @@ pub fn new_head(
             },
             head.position - 1
         );
-        return Ok(HeaderRow {
-            notes: vec![note],
-            first_line: head.position,
-            ..given_head(rest, &[], &[], &options.table, source)?
-        });
+        let columns = given_head(rest, &[], &[], &options.table, source)?.columns;
+        return Ok(HeaderRow::new(columns, head.position, vec![note]));
     }
     if !above.is_empty() {
         notes.push(format!(
@@ -315,12 +319,8 @@ pub fn new_head(
     if count > MAX_COLUMNS {
         return Err(too_many_columns(&source.name, head.line));
     }
-    Ok(HeaderRow {
-        columns: column_names(&with_names_above(head, above.last()), count, &mut notes),
-        first_line: head.next_position,
-        unnamed: None,
-        notes,
-    })
+    let columns = column_names(&with_names_above(head, above.last()), count, &mut notes);
+    Ok(HeaderRow::new(columns, head.next_position, notes))
 }
 
 /// Surveys are exported with two header rows: the questions, and below them the choices, a placeholder or nothing.
@@ -378,12 +378,7 @@ pub(super) fn given_head(
             sample.first().map_or(1, |it| it.line),
         ));
     }
-    Ok(HeaderRow {
-        columns,
-        first_line: 1,
-        unnamed: None,
-        notes: Vec::new(),
-    })
+    Ok(HeaderRow::new(columns, 1, Vec::new()))
 }
 
 /// Makes the column names unique and non-empty.
@@ -473,10 +468,10 @@ pub(super) fn key_columns(
                 )));
             }
             None => {
-                return Err(Error::Input {
-                    message: format!("{place}: {} has no column {name:?}", options.table),
-                    advice: Some(add_column_advice(&options.table, name)),
-                });
+                return Err(Error::advised(
+                    format!("{place}: {} has no column {name:?}", options.table),
+                    add_column_advice(&options.table, name),
+                ));
             }
         });
     }
@@ -552,12 +547,8 @@ pub fn existing_head(
                 true => "is skipped".to_owned(),
                 false => format!("maps the values to the columns {}", columns.join(", ")),
             };
-            return Ok(HeaderRow {
-                notes: vec![format!("line {} is a header row and {how}", record.line)],
-                first_line: record.next_position,
-                unnamed: None,
-                columns,
-            });
+            let notes = vec![format!("line {} is a header row and {how}", record.line)];
+            return Ok(HeaderRow::new(columns, record.next_position, notes));
         }
     }
     let Some(first) = sample.first().filter(|_| options.skip_lines.is_none()) else {
@@ -566,20 +557,20 @@ pub fn existing_head(
     let (known, unknown): (Vec<&String>, Vec<&String>) =
         first.used().iter().partition(|name| column(name).is_some());
     match unknown.first() {
-        Some(name) if !known.is_empty() => Err(Error::Input {
-            message: format!(
+        Some(name) if !known.is_empty() => Err(Error::advised(
+            format!(
                 "{} line {}: {} has no column {name:?}",
                 source.name, first.line, options.table
             ),
-            advice: Some(match first.width <= existing.len() {
+            match first.width <= existing.len() {
                 true => order_advice(first.line),
                 false => format!(
                     "{}; if the line is data, use --skip {}",
                     add_column_advice(&options.table, name),
                     first.line.saturating_sub(1)
                 ),
-            }),
-        }),
+            },
+        )),
         _ if first.has_numbers() => Ok(by_order),
         _ => Ok(HeaderRow {
             notes: vec![format!(

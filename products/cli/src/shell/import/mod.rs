@@ -277,20 +277,13 @@ fn explain(failure: Failure, file: &str, outcome: &str) -> Error {
         {
             (message, advice)
         }
-        Failure::Other(error) => (
-            format!("{file}: {error}"),
-            error.advice().map(|advice| advice.to_string()),
-        ),
+        Failure::Other(error) => (format!("{file}: {error}"), error.advice()),
         Failure::Refused { line, source } => (format!("{file} line {line}: {source}"), None),
         Failure::Client(source) => (format!("{file}: {source}"), remedy),
     };
-    let advice = advice.map_or_else(
-        || outcome.to_owned(),
-        |advice| format!("{advice}; {outcome}"),
-    );
-    Error::Input {
-        message,
-        advice: Some(advice),
+    match advice {
+        Some(advice) => Error::advised(message, format!("{advice}; {outcome}")),
+        None => Error::advised(message, outcome),
     }
 }
 

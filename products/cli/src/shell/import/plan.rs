@@ -196,14 +196,14 @@ impl Plan {
             });
             if conversion.column_type.is_numeric() {
                 if let Some(line) = unnamed.filter(|line| stats.begin_with_name(*line)) {
-                    return Err(Error::Input {
-                        message: format!(
+                    return Err(Error::advised(
+                        format!(
                             "{} line {line}: this looks like a header row, but {} has different column names, and \
                              {name} is numeric",
                             source.name, options.table
                         ),
-                        advice: Some(header_row::order_advice(line)),
-                    });
+                        header_row::order_advice(line),
+                    ));
                 }
                 let doubt = stats
                     .doubt(name)

@@ -157,8 +157,7 @@ impl<R: BufRead> Records<R> {
                     }
                     (State::Closed | State::AfterQuoted, b' ' | b'\t') => State::AfterQuoted,
                     (State::Closed | State::AfterQuoted, _) => {
-                        let field = record.fields.len().saturating_add(1);
-                        return Err(self.quote_error(self.line, field, TEXT_AFTER_QUOTE));
+                        return Err(self.quote_error(self.line, record, TEXT_AFTER_QUOTE));
                     }
                     (State::Start, b' ' | b'\t') => {
                         record.text.push(byte);
@@ -178,13 +177,11 @@ impl<R: BufRead> Records<R> {
                 return Err(too_many_columns(&self.file, record.line));
             }
             if record.text.len() > MAX_RECORD_BYTES {
-                let field = record.fields.len().saturating_add(1);
-                return Err(self.quote_error(opened, field, "is longer than 256 MiB"));
+                return Err(self.quote_error(opened, record, "is longer than 256 MiB"));
             }
         }
         if state == State::Quoted {
-            let field = record.fields.len().saturating_add(1);
-            return Err(self.quote_error(opened, field, "has an unterminated quote"));
+            return Err(self.quote_error(opened, record, "has an unterminated quote"));
         }
         if began {
             end_field(record, self.format, start, state);
@@ -212,18 +209,12 @@ impl<R: BufRead> Records<R> {
             let text = buffer.get(start..end)?;
             if is_quoted {
                 buffer.get(end).filter(|byte| **byte == b'"')?;
-                record.fields.push(Field {
-                    start,
-                    end,
-                    field_type: FieldType::Quoted,
-                });
+                record
+                    .fields
+                    .push(Field::new(start, end, FieldType::Quoted));
                 end += 1;
             } else if text.trim_ascii().len() == text.len() {
-                record.fields.push(Field {
-                    start,
-                    end,
-                    field_type: FieldType::Plain,
-                });
+                record.fields.push(Field::new(start, end, FieldType::Plain));
             } else {
                 return None;
             }
@@ -241,15 +232,14 @@ impl<R: BufRead> Records<R> {
         }
     }
 
-    fn quote_error(&self, line: u64, field: usize, what: &str) -> Error {
-        Error::Input {
-            message: format!("{} line {line}: field {field} {what}", self.file),
-            advice: Some(
-                "write a quote inside a quoted field twice; to treat quotes as ordinary characters, use --no-quotes; \
-                 if the fields are split wrongly, use --separator"
-                    .to_owned(),
-            ),
-        }
+    /// The error for the field that follows those in `record`.
+    fn quote_error(&self, line: u64, record: &Record, what: &str) -> Error {
+        let field = record.fields.len().saturating_add(1);
+        Error::advised(
+            format!("{} line {line}: field {field} {what}", self.file),
+            "write a quote inside a quoted field twice; to treat quotes as ordinary characters, use --no-quotes; \
+             if the fields are split wrongly, use --separator",
+        )
     }
 }
 
@@ -275,13 +265,9 @@ fn end_field(record: &mut Record, format: Format, start: usize, state: State) {
     } else {
         FieldType::Plain
     };
-    let mut field = Field {
-        start,
-        end,
-        field_type,
-    };
+    let mut field = Field::new(start, end, field_type);
     if !quoted && !format.keep_blanks {
-        let text = record.text.get(start..end).unwrap_or_default();
+        let text = field.of(&record.text);
         let kept = text.trim_ascii();
         let before = text.len().saturating_sub(text.trim_ascii_start().len());
         record.trimmed |= kept.len() < text.len() && !kept.is_empty();

@@ -79,20 +79,18 @@ impl<'p> Rows<'p> {
             if plan.null_texts.iter().any(|it| it == text) && !is_string {
                 field_type = FieldType::Null;
             }
-            consume(
-                conversion
-                    .apply(field_type, text)
-                    .ok_or_else(|| Error::Input {
-                        message: format!(
-                            "{} line {}, column {name}: {:?} is not a valid {}",
-                            source.name,
-                            record.line,
-                            cell::truncate(text.into(), 40),
-                            conversion.column_type.name()
-                        ),
-                        advice: Some("choose another type, or use --null or --decimal".to_owned()),
-                    })?,
-            );
+            consume(conversion.apply(field_type, text).ok_or_else(|| {
+                Error::advised(
+                    format!(
+                        "{} line {}, column {name}: {:?} is not a valid {}",
+                        source.name,
+                        record.line,
+                        cell::truncate(text.into(), 40),
+                        conversion.column_type.name()
+                    ),
+                    "choose another type, or use --null or --decimal",
+                )
+            })?);
         }
         Ok(Some(record.line))
     }

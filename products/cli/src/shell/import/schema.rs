@@ -132,12 +132,10 @@ pub(super) async fn check_replaceable(
         .iter()
         .find(|child| !child.eq_ignore_ascii_case(table))
     {
-        Some(child) => Err(Error::Input {
-            message: format!("cannot replace {table}: a foreign key of {child} refers to it"),
-            advice: Some(
-                "delete its rows and import without --replace, or choose another table".to_owned(),
-            ),
-        }),
+        Some(child) => Err(Error::advised(
+            format!("cannot replace {table}: a foreign key of {child} refers to it"),
+            "delete its rows and import without --replace, or choose another table",
+        )),
         None => Ok(()),
     }
 }

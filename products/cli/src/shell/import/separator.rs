@@ -113,14 +113,14 @@ pub fn choose(
             if one_column {
                 options.push("--separator none if each line is one value".to_owned());
             }
-            Err(Error::Input {
-                message: format!(
+            Err(Error::advised(
+                format!(
                     "{}: cannot detect the field separator; it could be {}",
                     file,
                     names.join(" or ")
                 ),
-                advice: Some(format!("use {}", options.join(" or "))),
-            })
+                format!("use {}", options.join(" or ")),
+            ))
         }
     }
 }

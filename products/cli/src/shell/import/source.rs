@@ -42,12 +42,10 @@ pub(super) enum Content {
 pub(super) fn path(options: &ImportOptions) -> Result<&Path> {
     let path = Path::new(&options.file);
     if options.file.starts_with('|') && !path.exists() {
-        return Err(Error::Input {
-            message: format!("{}: running commands is not supported", options.file),
-            advice: Some(
-                "use a pipe: COMMAND | ferrolite import - --database NAME --table TABLE".to_owned(),
-            ),
-        });
+        return Err(Error::advised(
+            format!("{}: running commands is not supported", options.file),
+            "use a pipe: COMMAND | ferrolite import - --database NAME --table TABLE",
+        ));
     }
     Ok(path)
 }
@@ -107,15 +105,10 @@ impl Source {
                 "--array does not apply, because {name} is not JSON"
             )));
         }
-        let (detected, mark_bytes) = Encoding::detect(input.start());
+        let (encoding, mark_bytes) = input.encoding(options.encoding);
         let (contents, bytes) = (input.contents(), input.bytes());
         drop(input);
         if let Some(content) = content {
-            // A byte order mark takes precedence over the option.
-            let encoding = options
-                .encoding
-                .filter(|_| mark_bytes == 0)
-                .unwrap_or(detected);
             return Ok(Self {
                 name,
                 encoding,
@@ -173,16 +166,15 @@ impl Source {
             return None;
         }
         let place = format!("{} line {line}, column {column}", self.name);
-        let (message, advice) = match (text, &Encoding::readings(field)[..]) {
-            (Ok(_), _) => (
+        Some(match (text, &Encoding::readings(field)[..]) {
+            (Ok(_), _) => Error::advised(
                 format!("{place}: the value contains a NUL character"),
                 match self.content {
                     Content::Delimited { .. } => {
                         "remove NUL characters with: tr -d '\\000' < FILE > NEWFILE"
                     }
                     _ => "remove it; the client protocol cannot transmit it in text",
-                }
-                .to_owned(),
+                },
             ),
             (Err(_), readings @ [_, ..]) if self.encoding == Encoding::Utf8 => {
                 let advice = |(name, text): &(&str, String)| {
@@ -191,19 +183,15 @@ impl Source {
                         cell::truncate(text.into(), 60)
                     )
                 };
-                (
+                Error::advised(
                     format!("{place}: the value is not UTF-8"),
                     Vec::from_iter(readings.iter().map(advice)).join("; "),
                 )
             }
-            (Err(_), _) => (
+            (Err(_), _) => Error::advised(
                 format!("{place}: the value is not {}", self.encoding.name()),
-                "specify the file's encoding with --encoding".to_owned(),
+                "specify the file's encoding with --encoding",
             ),
-        };
-        Some(Error::Input {
-            message,
-            advice: Some(advice),
         })
     }
 }

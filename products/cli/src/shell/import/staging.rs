@@ -70,13 +70,9 @@ impl<'a> Staging<'a> {
         progress: &mut ImportProgress,
         in_doubt: &AtomicBool,
     ) -> Result<(), Failure> {
-        let ((servers, access), database) =
-            (connection.servers(), connection.database().to_owned());
         let target = Target {
-            servers,
-            access,
-            database,
             staleness: None,
+            ..connection.target()
         };
         self.cleanup = Some(target.clone());
         let (setup, swap) = self.statements();

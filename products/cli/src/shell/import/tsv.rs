@@ -41,7 +41,7 @@ fn escaped(letter: u8) -> Option<u8> {
 pub(super) fn unescape(record: &mut Record, file: &str) -> Result<()> {
     let has_separators = record.count() > 1;
     for field in &mut record.fields {
-        let text = record.text.get(field.start..field.end).unwrap_or_default();
+        let text = field.of(&record.text);
         if field.field_type == FieldType::Plain && text.is_empty() && has_separators {
             field.field_type = FieldType::Quoted;
         }
@@ -55,10 +55,10 @@ pub(super) fn unescape(record: &mut Record, file: &str) -> Result<()> {
         let (mut decoded, mut rest) = (Vec::with_capacity(text.len()), text);
         while let [byte, after @ ..] = rest {
             if rest == b"\\" {
-                return Err(Error::Input {
-                    message: format!("{file} line {}: a field ends with a backslash", record.line),
-                    advice: Some("write tabs as \\t and line breaks as \\n; in MySQL, use mysql --batch instead of INTO OUTFILE".to_owned()),
-                });
+                return Err(Error::advised(
+                    format!("{file} line {}: a field ends with a backslash", record.line),
+                    "write tabs as \\t and line breaks as \\n; in MySQL, use mysql --batch instead of INTO OUTFILE",
+                ));
             }
             let escape = after.split_first().filter(|_| *byte == b'\\');
             let escape = escape.and_then(|(letter, after)| Some((escaped(*letter)?, after)));

@@ -81,9 +81,11 @@ pub(super) fn extract(
             .iter()
             .find(|sheet| sheet.name.to_lowercase() == wanted.to_lowercase());
         let numbered = || sheets.get(wanted.parse::<usize>().ok()?.checked_sub(1)?);
-        let sheet = named.or_else(numbered).ok_or_else(|| Error::Input {
-            message: format!("{file} has no sheet {wanted:?}"),
-            advice: Some(format!("its sheets are {names}")),
+        let sheet = named.or_else(numbered).ok_or_else(|| {
+            Error::advised(
+                format!("{file} has no sheet {wanted:?}"),
+                format!("its sheets are {names}"),
+            )
         })?;
         let is_empty = || Error::input(format!("the sheet {:?} of {file} is empty", sheet.name));
         return workbook.sheet(&sheet.name)?.ok_or_else(is_empty);

@@ -74,12 +74,10 @@ impl Destination {
         } else if !io::stdout().is_terminal() {
             (Stream::Pipe, None)
         } else if matches!(format, Format::Sqlite | Format::Xlsx) {
-            return Err(Error::Input {
-                message: "cannot write a binary file to a terminal".to_owned(),
-                advice: Some(
-                    "redirect the output, or choose a text format, such as --format sql".to_owned(),
-                ),
-            });
+            return Err(Error::advised(
+                "cannot write a binary file to a terminal",
+                "redirect the output, or choose a text format, such as --format sql",
+            ));
         } else {
             (Stream::Terminal, None)
         };

@@ -32,13 +32,13 @@ impl Format {
         let extension = without_gzip(file).extension().unwrap_or_default();
         let extension = extension.to_string_lossy().to_ascii_lowercase();
         if UNSUPPORTED.split(' ').any(|it| it == extension) {
-            return Err(Error::Input {
-                message: format!("cannot export to {}: .{extension} is not a supported format", file.display()),
-                advice: Some(
-                    "use .sqlite, .sql, .csv, .tsv, .json, .jsonl or .xlsx, optionally with .gz, or set --format"
-                        .to_owned(),
+            return Err(Error::advised(
+                format!(
+                    "cannot export to {}: .{extension} is not a supported format",
+                    file.display()
                 ),
-            });
+                "use .sqlite, .sql, .csv, .tsv, .json, .jsonl or .xlsx, optionally with .gz, or set --format",
+            ));
         }
         Ok(Self::from_str(&extension, true).ok())
     }

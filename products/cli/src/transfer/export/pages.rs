@@ -22,8 +22,7 @@ pub(super) async fn write(
         return verify(&path, database).await.map(|()| position);
     }
     // Verification needs random access.
-    let unwritable =
-        |source| Error::file("cannot write a temporary file in", std::env::temp_dir())(source);
+    let unwritable = crate::input::temporary_file_error;
     let mut copy = tempfile::NamedTempFile::new().map_err(unwritable)?;
     let position = download(export, database, &mut copy, unwritable).await?;
     verify(copy.path(), database).await?;
@@ -60,8 +59,10 @@ async fn verify(path: &Path, database: &str) -> Result<()> {
     let checked = checked
         .await
         .map_err(|error| Error::input(format!("cannot verify the file: {error}")))?;
-    checked.map(drop).map_err(|error| Error::Input {
-        message: format!("the database {database} is corrupt: {error}"),
-        advice: Some("keep your older backups; PRAGMA integrity_check lists the errors".to_owned()),
+    checked.map(drop).map_err(|error| {
+        Error::advised(
+            format!("the database {database} is corrupt: {error}"),
+            "keep your older backups; PRAGMA integrity_check lists the errors",
+        )
     })
 }

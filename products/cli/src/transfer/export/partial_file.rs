@@ -1,7 +1,7 @@
 //! Atomic creation of an export's file.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use ferrolite_wal::backend::paths;
@@ -22,10 +22,10 @@ impl PartialFile {
     /// Creates the temporary file next to its target.
     pub(super) fn create(target: &Path, force: bool) -> Result<Self> {
         if target.metadata().is_ok_and(|it| !it.is_file()) {
-            return Err(Error::Input {
-                message: format!("{} exists and is not a regular file", target.display()),
-                advice: Some("give a file name, or - for standard output".to_owned()),
-            });
+            return Err(Error::advised(
+                format!("{} exists and is not a regular file", target.display()),
+                "give a file name, or - for standard output",
+            ));
         }
         if !force && target.symlink_metadata().is_ok() {
             return Err(exists(target));
@@ -57,12 +57,10 @@ impl PartialFile {
 
     /// Syncs the file and gives it its final name.
     pub(super) fn finish(mut self, force: bool) -> Result<()> {
-        self.file
-            .sync_all()
-            .map_err(|source| self.failed("cannot write", source))?;
+        let failed = |doing| Error::file(doing, &self.target);
+        self.file.sync_all().map_err(failed("cannot write"))?;
         if force {
-            paths::replace(&self.path, &self.target)
-                .map_err(|source| self.failed("cannot rename to", source))?;
+            paths::replace(&self.path, &self.target).map_err(failed("cannot rename to"))?;
             self.is_finished = true;
         } else {
             // Unlike a rename, a link does not replace a file that has appeared in the meantime.
@@ -73,18 +71,12 @@ impl PartialFile {
                 }
                 // The file system does not support hard links.
                 Err(_) => {
-                    fs::rename(&self.path, &self.target)
-                        .map_err(|source| self.failed("cannot rename to", source))?;
+                    fs::rename(&self.path, &self.target).map_err(failed("cannot rename to"))?;
                     self.is_finished = true;
                 }
             }
         }
-        sync_directory(&self.target)
-            .map_err(|source| self.failed("cannot sync the directory of", source))
-    }
-
-    fn failed(&self, doing: &'static str, source: io::Error) -> Error {
-        Error::file(doing, &self.target)(source)
+        sync_directory(&self.target).map_err(failed("cannot sync the directory of"))
     }
 }
 
@@ -111,14 +103,14 @@ pub fn refuse_leftovers(target: &Path) -> Result<()> {
             .symlink_metadata()
             .is_ok_and(|it| it.len() > 0)
         {
-            return Err(Error::Input {
-                message: format!("{} exists", Path::new(&beside).display()),
-                advice: Some(format!(
+            return Err(Error::advised(
+                format!("{} exists", Path::new(&beside).display()),
+                format!(
                     "SQLite would apply it to the new file and corrupt it: remove it, or choose a name \
                          other than {}",
                     target.display()
-                )),
-            });
+                ),
+            ));
         }
     }
     Ok(())
@@ -126,17 +118,17 @@ pub fn refuse_leftovers(target: &Path) -> Result<()> {
 
 fn missing_directory(target: &Path) -> Error {
     let parent = target.parent().unwrap_or(target).display().to_string();
-    Error::Input {
-        message: format!("there is no directory {parent}"),
-        advice: Some(format!("mkdir -p {}", shell_word(&parent))),
-    }
+    Error::advised(
+        format!("there is no directory {parent}"),
+        format!("mkdir -p {}", shell_word(&parent)),
+    )
 }
 
 fn exists(target: &Path) -> Error {
-    Error::Input {
-        message: format!("{} exists", target.display()),
-        advice: Some("choose another name, or replace it with --force".to_owned()),
-    }
+    Error::advised(
+        format!("{} exists", target.display()),
+        "choose another name, or replace it with --force",
+    )
 }
 
 #[cfg(test)]

@@ -156,9 +156,11 @@ fn listing(entries: &[Entry]) -> String {
 /// Returns the stored names of these tables and views.
 fn resolve<'e>(entries: &'e [Entry], database: &str, names: &[String]) -> Result<Vec<&'e str>> {
     let resolve = |name: &String| {
-        find(entries, name).ok_or_else(|| Error::Input {
-            message: format!("the database {database} has no table {name}"),
-            advice: Some(listing(entries)),
+        find(entries, name).ok_or_else(|| {
+            Error::advised(
+                format!("the database {database} has no table {name}"),
+                listing(entries),
+            )
         })
     };
     names.iter().map(resolve).collect()
@@ -176,13 +178,13 @@ fn default_tables<'e>(
         _ if format == TableFormat::Xlsx && !all.is_empty() => Ok(all),
         Some(table) => Ok(vec![table]),
         None if all.len() == 1 => Ok(all),
-        None => Err(Error::Input {
-            message: format!(
+        None => Err(Error::advised(
+            format!(
                 "select the rows of {} to export with --table or --query",
                 args.database
             ),
-            advice: Some(listing(entries)),
-        }),
+            listing(entries),
+        )),
     }
 }
 

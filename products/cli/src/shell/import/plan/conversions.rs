@@ -29,14 +29,12 @@ pub(super) fn check_types_apply(
         .find(|it| !it.is_untyped)
     {
         None => Ok(()),
-        Some(Column { name, .. }) => Err(Error::Input {
-            message: format!(
+        Some(Column { name, .. }) => Err(Error::advised(
+            format!(
                 "--types does not apply, because the table {table} exists and {name} has a type"
             ),
-            advice: Some(
-                "omit --types to append to the table, or replace it with --replace".to_owned(),
-            ),
-        }),
+            "omit --types to append to the table, or replace it with --replace",
+        )),
     }
 }
 
@@ -54,10 +52,10 @@ pub(super) fn requested_types(
                 .any(|column| column.eq_ignore_ascii_case(name))
     };
     if let Some((name, _)) = pairs().find(|(name, _)| !is_known(name)) {
-        return Err(Error::Input {
-            message: format!("--types: {} has no column {name:?}", source.name),
-            advice: Some(format!("its columns are {}", columns.join(", "))),
-        });
+        return Err(Error::advised(
+            format!("--types: {} has no column {name:?}", source.name),
+            format!("its columns are {}", columns.join(", ")),
+        ));
     }
     let find = |column: &str| {
         pairs()
@@ -81,7 +79,7 @@ pub(super) fn new_conversion(
     let warning = match column_type {
         ColumnType::Text | ColumnType::Any => stats
             .note_new(name)
-            .or_else(|| note_text_markers(name, stats, options))
+            .or_else(|| stats.note_text_markers(name, options))
             .filter(|_| requested.is_none()),
         _ => stats.note_markers(name),
     };
@@ -125,17 +123,10 @@ pub(super) fn existing_conversion(
         ColumnType::Boolean => stats.note_boolean(name),
         ColumnType::Any if column.is_untyped => stats.note_untyped(name),
         ColumnType::Text | ColumnType::Blob | ColumnType::Any => {
-            note_text_markers(name, stats, options)
+            stats.note_text_markers(name, options)
         }
         _ if conversion.decimal.is_some() => stats.note_missing(name, "numeric"),
         _ => stats.note_existing(name),
     };
     (conversion, Vec::from_iter(warning))
-}
-
-/// Returns a note if missing-value markers are stored as text, unless the user has chosen the marker.
-fn note_text_markers(name: &str, stats: &ColumnStats, options: &ImportOptions) -> Option<String> {
-    stats
-        .note_text_markers(name)
-        .filter(|_| options.null_text.is_none())
 }

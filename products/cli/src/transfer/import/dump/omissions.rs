@@ -210,16 +210,13 @@ impl Omissions {
             )));
         }
         if !skip_unsupported && !self.obstacles.is_empty() {
-            return Err(Error::Input {
-                message: format!(
+            return Err(Error::advised(
+                format!(
                     "{dump} has objects that are not supported:\n  {}",
                     self.obstacles.join("\n  ")
                 ),
-                advice: Some(
-                    "--skip-unsupported imports everything else; --without NAME skips one object"
-                        .to_owned(),
-                ),
-            });
+                "--skip-unsupported imports everything else; --without NAME skips one object",
+            ));
         }
         self.warnings
             .extend(self.obstacles.iter().map(|it| format!("skipped {it}")));

@@ -72,14 +72,7 @@ impl<'n, R: BufRead> Script<'n, R> {
     }
 
     fn refusal(&self, line: u64, message: impl Into<String>, advice: &str) -> Error {
-        located(
-            self.name,
-            line,
-            Error::Input {
-                message: message.into(),
-                advice: Some(advice.to_owned()),
-            },
-        )
+        located(self.name, line, Error::advised(message, advice))
     }
 
     fn expect_committed(&self, line: u64) -> Result<()> {
