@@ -70,10 +70,7 @@ fn names(text: &str) -> std::result::Result<Names, String> {
 pub(crate) fn run(args: &CertificateArgs) -> ExitCode {
     match make(args) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("ferrolite certificate: {error}");
-            ExitCode::FAILURE
-        }
+        Err(error) => super::fail("certificate", error),
     }
 }
 

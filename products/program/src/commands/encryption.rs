@@ -9,7 +9,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use ferrolite_node::encryption::{self, Cipher, KeySource};
 use ferrolite_node::{DataDirectory, Error};
 
-use super::recorded::{Arguments, quoted};
+use super::recorded::{Arguments, spaced};
 
 /// The ID of the group of options that select a key.
 pub(super) const KEY: &str = "encryption_key";
@@ -47,11 +47,7 @@ impl KeyArgs {
                 "--encryption-key-command",
                 self.encryption_key_command.as_ref().map(|_| "CMD"),
             );
-        arguments
-            .0
-            .iter()
-            .flat_map(|it| [" ".to_owned(), quoted(it)])
-            .collect()
+        spaced(arguments.0.iter())
     }
 
     fn required(&self) -> Result<KeySource, Error> {
@@ -148,9 +144,6 @@ fn report(command: &str, directory: &Path, state: Result<String, Error>) -> Exit
             println!("{} {state}", directory.display());
             ExitCode::SUCCESS
         }
-        Err(error) => {
-            eprintln!("ferrolite {command}: {error}");
-            ExitCode::FAILURE
-        }
+        Err(error) => super::fail(command, error),
     }
 }

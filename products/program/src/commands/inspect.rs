@@ -59,29 +59,21 @@ pub(crate) struct VerifyArgs {
 pub(crate) fn inspect(args: &InspectArgs) -> ExitCode {
     let found = match args.key.unlock(&args.directory).and_then(|it| it.inspect()) {
         Ok(found) => found,
-        Err(error) => {
-            eprintln!("ferrolite inspect: {error}");
-            return ExitCode::FAILURE;
-        }
+        Err(error) => return super::fail("inspect", error),
     };
     let out = &mut io::stdout().lock();
     let written = match args.format {
         ReportFormat::Table => describe(&found, out),
         ReportFormat::Json => writeln!(out, "{:#}", to_json(&found)),
     };
-    exit_after_output(
-        "inspect",
-        written.and_then(|()| out.flush()),
-        ExitCode::SUCCESS,
-    )
+    exit_after_output("inspect", written, ExitCode::SUCCESS)
 }
 
-/// Returns `status`, or a failure if the output could not be written. A closed pipe is not a failure.
+/// Flushes the output. Returns `status`, or a failure if it could not be written. A closed pipe is not a failure.
 fn exit_after_output(command: &str, written: io::Result<()>, status: ExitCode) -> ExitCode {
-    match written {
+    match written.and_then(|()| io::stdout().flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            eprintln!("ferrolite {command}: writing to standard output: {error}");
-            ExitCode::FAILURE
+            super::fail(command, format!("writing to standard output: {error}"))
         }
         _ => status,
     }
@@ -299,18 +291,17 @@ fn verify_directory(args: &VerifyArgs) -> ExitCode {
     let mut written = Ok(());
     let mut list = Vec::new();
     let mut is_inconsistent = false;
-    let mut report = |damage: Damage| match args.format {
-        // Print each finding immediately, so that a badly corrupted directory does not use unbounded memory.
-        ReportFormat::Table if written.is_ok() => written = writeln!(out, "{damage}"),
-        ReportFormat::Table => {}
-        ReportFormat::Json => list.push(json!(damage.to_string())),
+    let report = |damage: Damage| {
+        is_inconsistent |= matches!(damage, Damage::Inconsistent(_));
+        match args.format {
+            // Print each finding immediately, so that a badly corrupted directory does not use unbounded memory.
+            ReportFormat::Table if written.is_ok() => written = writeln!(out, "{damage}"),
+            ReportFormat::Table => {}
+            ReportFormat::Json => list.push(json!(damage.to_string())),
+        }
     };
-    let verified = args.key.unlock(&args.directory).and_then(|it| {
-        it.verify(|damage| {
-            is_inconsistent |= matches!(damage, Damage::Inconsistent(_));
-            report(damage);
-        })
-    });
+    let unlocked = args.key.unlock(&args.directory);
+    let verified = unlocked.and_then(|it| it.verify(report));
     let verified = match verified {
         Ok(verified) => verified,
         Err(error) => {
@@ -334,7 +325,7 @@ fn verify_directory(args: &VerifyArgs) -> ExitCode {
         }
     });
     let status = ExitCode::from(u8::from(verified.damaged > 0));
-    exit_after_output("verify", written.and_then(|()| out.flush()), status)
+    exit_after_output("verify", written, status)
 }
 
 fn summarise(verified: &Verified, is_inconsistent: bool, out: &mut dyn Write) -> io::Result<()> {

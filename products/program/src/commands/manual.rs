@@ -21,10 +21,7 @@ pub(crate) struct ManualArgs {
 pub(crate) fn run<P: CommandFactory>(args: &ManualArgs) -> ExitCode {
     match write(P::command, &args.directory) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("ferrolite manual: {}: {error}", args.directory.display());
-            ExitCode::FAILURE
-        }
+        Err(error) => super::fail("manual", format!("{}: {error}", args.directory.display())),
     }
 }
 

@@ -23,13 +23,35 @@ pub(crate) mod recover;
 pub(crate) mod serve;
 mod temporary;
 
+use std::fmt::Display;
 use std::path::PathBuf;
+use std::process::ExitCode;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 pub(crate) use logging::{log_to_stderr, print_error};
 
 /// The exit status for a usage error.
 const EXIT_USAGE: u8 = 2;
+
+/// Prints the error that ends a command, and returns the exit status.
+fn fail(command: &str, error: impl Display) -> ExitCode {
+    eprintln!("ferrolite {command}: {error}");
+    ExitCode::FAILURE
+}
+
+/// Like [`fail`], for a command that logs to standard error.
+fn fail_after_log(command: &str, error: impl Display) -> ExitCode {
+    print_error(format_args!("ferrolite {command}: {error}"));
+    ExitCode::FAILURE
+}
+
+/// Returns a function that wraps an I/O error with the failed action.
+fn io_error(what: &str) -> impl Fn(std::io::Error) -> ferrolite_node::Error + Copy {
+    move |source| ferrolite_node::Error::Io {
+        what: what.to_owned(),
+        source,
+    }
+}
 
 /// Validates a `HOST:PORT` argument.
 pub(crate) fn address(text: &str) -> Result<String, String> {

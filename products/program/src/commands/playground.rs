@@ -16,6 +16,7 @@ use ferrolite_cli::shell::{self, ShellOptions};
 use ferrolite_node::{Error, Node, Options};
 use tempfile::TempDir;
 
+use super::{fail_after_log, io_error};
 use crate::sys;
 
 /// The file that stores the nodes' addresses, so that a playground can be reopened.
@@ -56,31 +57,21 @@ pub(crate) struct PlaygroundArgs {
 
 pub(crate) async fn run(args: PlaygroundArgs) -> ExitCode {
     if let Err(error) = super::log_to_stderr(&args.log_level) {
-        super::print_error(format_args!("ferrolite playground: {error}"));
-        return ExitCode::FAILURE;
+        return fail_after_log("playground", error);
     }
-    match play(&args).await {
-        Ok(status) => status,
-        Err(error) => {
-            super::print_error(format_args!("ferrolite playground: {error}"));
-            ExitCode::FAILURE
-        }
-    }
+    let status = play(&args).await;
+    status.unwrap_or_else(|error| fail_after_log("playground", error))
 }
 
 async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
-    let unable = |what: &str| {
-        let what = what.to_owned();
-        move |source| Error::Io { what, source }
-    };
     sys::restrict_umask();
     let ends = || -> io::Result<_> { Ok((sys::terminate_signal()?, sys::hangup_signal()?)) };
-    let (mut terminated, mut hung_up) = ends().map_err(unable("waiting for signals"))?;
+    let (mut terminated, mut hung_up) = ends().map_err(io_error("waiting for signals"))?;
     let (directory, temporary) = match &args.data_dir {
         Some(directory) => (directory.clone(), None),
         None => {
             let made = Temporary::new(&std::env::temp_dir());
-            let made = made.map_err(unable("creating a temporary directory"))?;
+            let made = made.map_err(io_error("creating a temporary directory"))?;
             (made.directory.path().to_owned(), Some(made))
         }
     };
@@ -122,7 +113,7 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
     if let Some(temporary) = temporary {
         temporary
             .close()
-            .map_err(unable("removing the temporary directory"))?;
+            .map_err(io_error("removing the temporary directory"))?;
     }
     Ok(status)
 }
@@ -207,12 +198,8 @@ async fn start(count: u64, directory: &Path) -> Result<Vec<Node>, Error> {
     }
     if known.is_empty() {
         let addresses: Vec<&str> = nodes.iter().map(Node::address).collect();
-        std::fs::write(directory.join(ADDRESSES), addresses.join("\n")).map_err(|source| {
-            Error::Io {
-                what: "saving the node addresses".to_owned(),
-                source,
-            }
-        })?;
+        std::fs::write(directory.join(ADDRESSES), addresses.join("\n"))
+            .map_err(io_error("saving the node addresses"))?;
     }
     let deadline = Instant::now() + LEADER_TIMEOUT;
     while !nodes.iter().any(Node::is_serving) {
@@ -231,10 +218,7 @@ fn read_addresses(directory: &Path) -> Result<Vec<String>, Error> {
     match ferrolite_text::read(&directory.join(ADDRESSES)) {
         Ok(text) => Ok(text.lines().map(str::to_owned).collect()),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(source) => Err(Error::Io {
-            what: format!("reading {}", directory.display()),
-            source,
-        }),
+        Err(error) => Err(io_error(&format!("reading {}", directory.display()))(error)),
     }
 }
 

@@ -55,6 +55,11 @@ fn absolute(path: &Path) -> String {
     absolute.as_deref().unwrap_or(path).display().to_string()
 }
 
+/// Formats arguments for a printed command, each with a leading space.
+pub(super) fn spaced<'a>(arguments: impl Iterator<Item = &'a String>) -> String {
+    arguments.map(|it| format!(" {}", quoted(it))).collect()
+}
+
 /// Quotes an argument for the platform's shell, if it needs that.
 pub(super) fn quoted(argument: &str) -> String {
     let is_plain =

@@ -11,7 +11,7 @@ use ferrolite_node::recovery::{Member, RecordedSetting, Role};
 use ferrolite_node::{DataDirectory, Error};
 
 use super::encryption::KeyArgs;
-use super::recorded::quoted;
+use super::recorded::{quoted, spaced};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -78,10 +78,7 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
             eprintln!("nothing was changed");
             ExitCode::FAILURE
         }
-        Err(error) => {
-            eprintln!("ferrolite recover: {error}");
-            ExitCode::FAILURE
-        }
+        Err(error) => super::fail("recover", error),
     }
 }
 
@@ -206,10 +203,7 @@ impl Kept {
 
     /// The options of `serve`, each with a leading space.
     fn options(&self) -> String {
-        self.arguments()
-            .flat_map(|it| [" ".to_owned(), quoted(it)])
-            .chain([self.key.clone()])
-            .collect()
+        spaced(self.arguments()) + &self.key
     }
 
     /// The options with which a client command uses the node's certificate.
@@ -217,9 +211,7 @@ impl Kept {
         let pairs = self.arguments().zip(self.arguments().skip(1));
         let pairs = pairs
             .filter(|(name, _)| matches!(name.as_str(), "--tls-cert" | "--tls-key" | "--tls-ca"));
-        pairs
-            .flat_map(|(name, value)| [format!(" {name} "), quoted(value)])
-            .collect()
+        spaced(pairs.flat_map(|(name, value)| [name, value]))
     }
 
     fn print_notes(&self, has_other_nodes: bool) {
@@ -255,10 +247,7 @@ impl Kept {
 }
 
 fn confirmed(directory: &std::path::Path, id: u64) -> Result<bool, Error> {
-    let io = |source| Error::Io {
-        what: "reading the confirmation".to_owned(),
-        source,
-    };
+    let io = super::io_error("reading the confirmation");
     if !std::io::stdin().is_terminal() {
         return Err(Error::Options(
             "confirmation is required, but standard input is not a terminal: pass --yes if the quorum is \

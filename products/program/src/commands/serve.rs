@@ -422,8 +422,7 @@ fn listeners_of(listen_addresses: &[String]) -> Result<Vec<Listener>, Error> {
 
 pub(crate) async fn run(args: ServeArgs) -> ExitCode {
     if let Err(error) = super::log_to_stderr(&args.log_level) {
-        super::print_error(format_args!("ferrolite serve: {error}"));
-        return ExitCode::FAILURE;
+        return super::fail_after_log("serve", error);
     }
     if let Err(error) = args.identity.check(&args.key) {
         super::print_error(format_args!("ferrolite serve: {error}"));
@@ -468,19 +467,13 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
             "the data is in ./{directory}, not in the home directory; stop the node and move it"
         );
     }
-    let signals = |source| Error::Io {
-        what: "waiting for signals".to_owned(),
-        source,
-    };
+    let signals = super::io_error("waiting for signals");
     let mut terminate = sys::terminate_signal().map_err(signals)?;
     let mut interrupt = sys::interrupt_signal().map_err(signals)?;
     // SIGHUP never ends the process: service managers send it to request a reload, and terminals send it when they
     // close.
     let mut hangup = sys::hangup_signal().map_err(signals)?;
-    let no_temporary = |source| Error::Io {
-        what: "creating a directory for temporary files".to_owned(),
-        source,
-    };
+    let no_temporary = super::io_error("creating a directory for temporary files");
     sys::restrict_umask();
     let temporary = Temporary::replace_missing(directory).map_err(no_temporary)?;
     let listeners = listeners_of(&args.listen)?;
@@ -521,8 +514,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         say_ready(&state).ok();
     }
     if let Ok(Ok(Err(source))) = tokio::time::timeout(Duration::from_secs(2), saying).await {
-        let what = "writing to standard output".to_owned();
-        return Err(Error::Io { what, source });
+        return Err(super::io_error("writing to standard output")(source));
     }
     notify::ready(&state);
     if args.identity.is_single_node() {

@@ -255,16 +255,16 @@ impl Waiter<'_> {
                 end.index
             )
         });
-        Error::Input {
-            message: format!(
+        Error::advised(
+            format!(
                 "cannot restore {target}: {}, and {reason}",
                 describe_end(archive)
             ),
-            advice: Some(format!(
+            format!(
                 "nothing was changed; `ferrolite status` shows the state of the backup{}",
                 older.unwrap_or_default()
-            )),
-        }
+            ),
+        )
     }
 }
 
@@ -273,30 +273,28 @@ async fn wait_until(time: Time) -> Result<()> {
     let now = Time::from(SystemTime::now());
     let ahead = Duration::from_micros(time.micros().saturating_sub(now.micros()));
     if ahead > CLOCK_SKEW {
-        return Err(Error::Input {
-            message: format!(
+        return Err(Error::advised(
+            format!(
                 "cannot restore the state at {}: that time is in the future; it is now {}",
                 local_time::local(time),
                 local_time::local(now)
             ),
-            advice: Some(
-                "check the time zone, or omit --at to restore the latest state".to_owned(),
-            ),
-        });
+            "check the time zone, or omit --at to restore the latest state",
+        ));
     }
     tokio::time::sleep(ahead).await;
     Ok(())
 }
 
 fn other_history(backup: &Backup, chosen: &Archive, own: History) -> Error {
-    Error::Input {
-        message: format!(
+    Error::advised(
+        format!(
             "the cluster writes to history {own}, so {} may lack its writes",
             title(backup, chosen)
         ),
-        advice: Some(format!(
+        format!(
             "select the cluster's own history with --history {own}, or the other with --history {}",
             chosen.history()
-        )),
-    }
+        ),
+    )
 }

@@ -2,12 +2,10 @@
 //!
 //! Deletion is irreversible, so the command asks for confirmation. Scripts must pass `--yes`.
 
-use std::io::{self, BufRead, IsTerminal, Write};
-
 use anstream::println;
 use clap::Args;
 use ferrolite_cli::interrupt::Interrupts;
-use ferrolite_cli::{Error, Result};
+use ferrolite_cli::{Error, Result, deletion};
 use ferrolite_node::backup::{Archive, Cluster, History};
 
 use super::selector::{choices, title};
@@ -47,23 +45,20 @@ pub(crate) async fn run(args: ForgetArgs) -> Result<()> {
     let backup = interrupts.or_interrupt(selector.open(&args.place)).await?;
     let matching = selector.matching(&backup)?;
     let &[archive] = matching.as_slice() else {
-        return Err(Error::Input {
-            message: format!(
+        return Err(Error::advised(
+            format!(
                 "nothing was deleted: the cluster {} has several histories",
                 args.cluster
             ),
-            advice: Some(format!("select one:\n{}", choices(&backup, &matching))),
-        });
+            format!("select one:\n{}", choices(&backup, &matching)),
+        ));
     };
     let title = title(&backup, archive);
     if !args.yes {
         let question = question(&title, archive);
         let cluster = args.cluster.to_string();
-        let asking = tokio::task::spawn_blocking(move || ask(&question, &cluster));
-        let answered = async { asking.await.map_err(|_| Error::Interrupted)? };
-        if !interrupts.or_interrupt(answered).await? {
-            return Err(failed("nothing was deleted"));
-        }
+        let confirming = deletion::confirm(question, &cluster, "nothing was deleted".to_owned());
+        interrupts.or_interrupt(confirming).await?;
     }
     let forgetting = async { backup.forget_history(archive).await.map_err(failed) };
     let objects = interrupts.or_interrupt(forgetting).await?;
@@ -77,22 +72,4 @@ fn question(title: &str, archive: &Archive) -> String {
         super::size(archive),
         describe(&archive.spans())
     )
-}
-
-fn ask(question: &str, cluster: &str) -> Result<bool> {
-    let failed = |source| Error::Terminal {
-        doing: "cannot read the confirmation",
-        source,
-    };
-    if !io::stdin().is_terminal() {
-        return Err(Error::Input {
-            message: "nothing was deleted: confirmation is required, but standard input is not a terminal".to_owned(),
-            advice: Some("pass --yes to delete it without confirmation".to_owned()),
-        });
-    }
-    print!("{question}");
-    io::stdout().flush().map_err(failed)?;
-    let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer).map_err(failed)?;
-    Ok(answer.trim() == cluster)
 }

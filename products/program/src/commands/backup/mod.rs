@@ -59,10 +59,7 @@ pub(crate) fn read_error(error: &ferrolite_node::Error) -> Error {
 
 /// Converts a node error to a command error with the same message.
 pub(crate) fn failed(error: impl std::fmt::Display) -> Error {
-    Error::Input {
-        message: error.to_string(),
-        advice: None,
-    }
+    Error::input(error.to_string())
 }
 
 /// Describes the restorable time ranges.

@@ -160,9 +160,11 @@ pub(crate) async fn run(mut args: RestoreArgs) -> Result<()> {
             let unreadable = |error| failed(format!("cannot read {}: {error}", args.source));
             std::fs::metadata(&args.source).map_err(unreadable)?;
         }
-        let database = args.database.clone().ok_or_else(|| Error::Input {
-            message: format!("no database name was given for {}", args.source),
-            advice: Some("specify the name with --database".to_owned()),
+        let database = args.database.clone().ok_or_else(|| {
+            Error::advised(
+                format!("no database name was given for {}", args.source),
+                "specify the name with --database",
+            )
         })?;
         return import::run(args.import(args.source.clone().into(), database)).await;
     }
@@ -264,35 +266,35 @@ enum Destination<'a> {
 
 impl<'a> Destination<'a> {
     fn read(args: &'a RestoreArgs) -> Result<Self> {
-        let wrong = |message: &str, advice: String| Error::Input {
-            message: message.to_owned(),
-            advice: Some(advice),
-        };
         match (&args.file, &args.into, &args.database) {
-            (Some(file), _, Some(_)) if !args.replace && file.exists() => Err(wrong(
-                &format!("{} already exists", file.display()),
-                "choose another name, or replace it with --replace".to_owned(),
+            (Some(file), _, Some(_)) if !args.replace && file.exists() => Err(Error::advised(
+                format!("{} already exists", file.display()),
+                "choose another name, or replace it with --replace",
             )),
             (Some(file), _, Some(_)) => refuse_leftovers(file).map(|()| Self::File(file)),
-            (Some(file), _, None) if file.is_file() => Err(wrong(
-                &format!("{} is a file and can hold only one database", file.display()),
-                "select a database with --database, or specify a directory to restore all".to_owned(),
+            (Some(file), _, None) if file.is_file() => Err(Error::advised(
+                format!(
+                    "{} is a file and can hold only one database",
+                    file.display()
+                ),
+                "select a database with --database, or specify a directory to restore all",
             )),
             (Some(directory), _, None) => Ok(Self::Directory(directory)),
-            (None, Some(Some(_)), None) => Err(wrong(
+            (None, Some(Some(_)), None) => Err(Error::advised(
                 "cannot restore all databases under one name",
-                "select a database with --database, or use --into without a name".to_owned(),
+                "select a database with --database, or use --into without a name",
             )),
             (None, Some(name), _) => Ok(Self::Cluster(name.as_deref())),
-            (None, None, Some(name)) => Err(wrong(
+            (None, None, Some(name)) => Err(Error::advised(
                 "no destination was given for the database",
-                format!("specify a file, such as {name}.sqlite, or use --into to restore into a cluster"),
+                format!(
+                    "specify a file, such as {name}.sqlite, or use --into to restore into a cluster"
+                ),
             )),
-            (None, None, None) => Err(wrong(
+            (None, None, None) => Err(Error::advised(
                 "no destination was given for the databases",
                 "specify a directory, or use --into to restore into a cluster; --list shows the restorable time \
-                 ranges"
-                    .to_owned(),
+                 ranges",
             )),
         }
     }
@@ -307,11 +309,8 @@ impl<'a> Destination<'a> {
             Self::Cluster(_) => std::env::temp_dir(),
         };
         let builder = ferrolite_cli::private::temporary_directory(".ferrolite-restore-");
-        builder.tempdir_in(&parent).map_err(|source| Error::File {
-            doing: "cannot write to",
-            path: parent,
-            source,
-        })
+        let made = builder.tempdir_in(&parent);
+        made.map_err(Error::file("cannot write to", parent))
     }
 }
 
@@ -434,19 +433,16 @@ fn check_end(wanted: Wanted, archive: &Archive, left: &Archive, is_covered: bool
 
 /// Creates the directory and returns the file path for each database. Fails if a file exists and `replaces` is not set.
 fn targets(wanted: &[&Database], directory: &Path, replaces: bool) -> Result<Vec<PathBuf>> {
-    ferrolite_cli::private::create_dir_all(directory).map_err(|source| Error::File {
-        doing: "cannot create",
-        path: directory.to_owned(),
-        source,
-    })?;
+    ferrolite_cli::private::create_dir_all(directory)
+        .map_err(Error::file("cannot create", directory))?;
     let mut names = FileNames::list(&Directory::read_only(directory)).map_err(failed)?;
     let target = |found: &&Database| {
         let target = directory.join(names.assign(&found.name).map_err(failed)?);
         if target.exists() && !replaces {
-            return Err(Error::Input {
-                message: format!("{} already exists", target.display()),
-                advice: Some("choose another directory, or replace it with --replace".to_owned()),
-            });
+            return Err(Error::advised(
+                format!("{} already exists", target.display()),
+                "choose another directory, or replace it with --replace",
+            ));
         }
         refuse_leftovers(&target).map(|()| target)
     };
@@ -462,12 +458,10 @@ fn full(to: Destination<'_>, staging: &Path, error: &ferrolite_node::Error) -> E
             "choose a destination with more free space"
         }
     };
-    Error::Input {
-        message: format!("not enough disk space in {place}: {error}"),
-        advice: Some(format!(
-            "a restore requires as much disk space as the databases occupy: {elsewhere}"
-        )),
-    }
+    Error::advised(
+        format!("not enough disk space in {place}: {error}"),
+        format!("a restore requires as much disk space as the databases occupy: {elsewhere}"),
+    )
 }
 
 /// Returns the error for a failed restore, with the ranges that can be restored.
@@ -476,13 +470,13 @@ fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
         return read_error(error);
     }
     if let ferrolite_node::Error::BackupConflict(conflict) = error {
-        return Error::Input {
-            message: error.to_string(),
-            advice: Some(format!(
+        return Error::advised(
+            error.to_string(),
+            format!(
                 "restore an earlier state, such as --at-index {}",
                 conflict.index - 1
-            )),
-        };
+            ),
+        );
     }
     let spans = left.spans();
     let mut message = vec![error.to_string()];
@@ -492,10 +486,7 @@ fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
         let last = spans.last().map(|span| span.to.index);
         advice.extend(last.map(|last| format!("  --at-index {last} selects the last of them")));
     }
-    Error::Input {
-        message: message.join("\n  "),
-        advice: Some(advice.join("\n")),
-    }
+    Error::advised(message.join("\n  "), advice.join("\n"))
 }
 
 fn unknown(database: Option<&str>, rebuilt: &Rebuilt, is_covered: bool) -> Error {
@@ -507,13 +498,11 @@ fn unknown(database: Option<&str>, rebuilt: &Rebuilt, is_covered: bool) -> Error
         true => "at that time",
         false => "at the end of the backup",
     };
-    Error::Input {
-        message: match database {
-            Some(database) => format!("the database {database} did not exist {when}"),
-            None => format!("no database existed {when}"),
-        },
-        advice: Some(known),
-    }
+    let message = match database {
+        Some(database) => format!("the database {database} did not exist {when}"),
+        None => format!("no database existed {when}"),
+    };
+    Error::advised(message, known)
 }
 
 /// Describes the last transaction of a restored database.

@@ -70,10 +70,10 @@ impl BackupSelector {
         if matching.iter().all(|it| Some(it.cluster()) == cluster) {
             return Ok(matching);
         }
-        Err(Error::Input {
-            message: "the location has backups of several clusters".to_owned(),
-            advice: Some(format!("select one:\n{}", choices(backup, &matching))),
-        })
+        Err(Error::advised(
+            "the location has backups of several clusters",
+            format!("select one:\n{}", choices(backup, &matching)),
+        ))
     }
 }
 

@@ -8,7 +8,6 @@ mod value;
 
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
-use std::fmt::Write as _;
 use std::path::Path;
 use std::process;
 
@@ -41,7 +40,6 @@ struct Merged {
 pub(crate) fn parse<P: Parser>(given: Vec<OsString>) -> P {
     #[cfg(feature = "shell")]
     let given = ferrolite_cli::arguments::in_order(&P::command(), given);
-    let given: Vec<OsString> = given.into_iter().collect();
     let Some(file) = file_in(&given) else {
         return read(given).unwrap_or_else(|error| error.exit());
     };
@@ -215,12 +213,9 @@ fn excludes(serve: &Command, one: &Arg, other: &Arg) -> bool {
 
 /// Returns the error for an unknown setting, with a list of the valid ones.
 fn unknown(serve: &Command, name: &str) -> String {
-    let mut text = format!("unknown setting {name:?}; valid settings are");
     let names = serve.get_arguments().filter_map(Arg::get_long);
-    for (place, name) in names.filter(|name| *name != CONFIG).enumerate() {
-        let _ = write!(text, "{}{name}", if place == 0 { " " } else { ", " });
-    }
-    text
+    let names = Vec::from_iter(names.filter(|name| *name != CONFIG)).join(", ");
+    format!("unknown setting {name:?}; valid settings are {names}")
 }
 
 /// Finds the line that caused a clap error.

@@ -113,10 +113,7 @@ impl ProxyArgs {
 pub(crate) async fn run(args: ProxyArgs) -> ExitCode {
     match proxy(args).await {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            super::print_error(format_args!("ferrolite proxy: {error}"));
-            ExitCode::FAILURE
-        }
+        Err(error) => super::fail_after_log("proxy", error),
     }
 }
 
