@@ -175,6 +175,18 @@ impl Output {
         self.unsent.text.push_str(text);
     }
 
+    /// Appends the arguments of `write!`.
+    pub(crate) fn write_fmt(&mut self, text: std::fmt::Arguments<'_>) {
+        crate::json::number(self.text(), text);
+    }
+
+    /// Writes the comma that precedes every item of a list but the first.
+    pub(crate) fn separate(&mut self, nth: usize) {
+        if nth > 0 {
+            self.push(",");
+        }
+    }
+
     /// An empty footprint, for what the producer keeps besides its output.
     pub(crate) fn footprint(&self) -> Footprint {
         self.unsent.memory.for_response()

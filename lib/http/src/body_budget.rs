@@ -49,10 +49,7 @@ impl BodyBudget {
     fn take(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
         let taken = Arc::clone(&self.semaphore).try_acquire_many_owned(units);
-        taken.map_err(|_| {
-            let message = "too many large requests in progress; retry later";
-            Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message)
-        })
+        taken.map_err(|_| Refusal::unavailable("too many large requests in progress; retry later"))
     }
 
     /// Returns an empty reservation. Fails if the `announced` length exceeds the limit for one body.

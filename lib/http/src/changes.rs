@@ -89,7 +89,7 @@ pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Bod
             // A regular end would claim that the client has all changes.
             Err(_) if until_now => {
                 let message = "the stream timed out before its end; resume from the last event id";
-                return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message));
+                return Err(Refusal::unavailable(message));
             }
             Err(_) => {}
         }

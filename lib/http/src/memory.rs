@@ -180,7 +180,7 @@ impl Buffer {
             refusal: None,
         };
         serde_json::to_writer(&mut writer, value).map_err(|error| {
-            let invalid = || Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
+            let invalid = || Refusal::internal(error.to_string());
             writer.refusal.unwrap_or_else(invalid)
         })
     }

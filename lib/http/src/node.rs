@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::access::{AccessLevel, Credentials, Forwarded, Rights};
-use crate::execution::control;
+use crate::execution::discard_rows::DiscardRows;
 use crate::metrics::Family;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
@@ -429,7 +429,8 @@ pub trait Session: Send + 'static {
         Self: Sized,
     {
         let milliseconds = timeout.as_millis().clamp(1, i32::MAX.unsigned_abs().into());
-        async move { control(self, &format!("PRAGMA busy_timeout = {milliseconds}")).await }
+        let statement = Statement::control(&format!("PRAGMA busy_timeout = {milliseconds}"));
+        async move { self.run(statement, &mut DiscardRows).await.map(drop) }
     }
 
     /// The current request has ended, and the session is kept until it is [renewed](Session::renew). By default nothing happens.

@@ -65,6 +65,11 @@ impl QueryString {
             .ok_or_else(|| Refusal::bad_request(format!("{name} is not a valid duration")))
     }
 
+    /// The parameter `timeout`.
+    pub(crate) fn timeout(&self, default: Duration) -> Result<Duration, Refusal> {
+        Ok(self.duration("timeout")?.unwrap_or(default))
+    }
+
     /// Parses a parameter as an unsigned integer.
     pub(crate) fn integer(&self, name: &str) -> Result<Option<u64>, Refusal> {
         let Some(text) = self.get(name) else {

@@ -36,6 +36,16 @@ impl Refusal {
         Self::new(StatusCode::BAD_REQUEST, message)
     }
 
+    /// A failure that a later attempt may not have.
+    pub(crate) fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
+    }
+
+    /// A fault of the server.
+    pub(crate) fn internal(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+    }
+
     /// Adds a machine-readable code.
     pub(crate) fn with_code(self, code: &'static str) -> Self {
         Self { code, ..self }
@@ -43,13 +53,13 @@ impl Refusal {
 
     /// No leader is available, and the request had no effect.
     pub(crate) fn no_leader() -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, "leader not found").with_code(UNDONE)
+        Self::unavailable("leader not found").with_code(UNDONE)
     }
 
     /// This node is stopping, and the request had no effect.
     pub(crate) fn shutting_down() -> Self {
         let message = "this node is shutting down; use another node";
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, message).with_code(UNDONE)
+        Self::unavailable(message).with_code(UNDONE)
     }
 
     /// The request had no effect because of `failure`, and may be retried.
@@ -63,7 +73,7 @@ impl Refusal {
 
     /// A forwarded request was sent, and its response never arrived.
     pub(crate) fn lost(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, message).with_code(LOST)
+        Self::unavailable(message).with_code(LOST)
     }
 
     /// Whether it is unknown if the request took effect.

@@ -80,8 +80,7 @@ async fn respond(service: &Service, call: Call) -> Result<Response<Body>, Refusa
                 r#"{{"current_generation":{generation}}}"#
             )))
         }
-        ("/export/", Some([0])) => Err(Refusal::new(
-            StatusCode::SERVICE_UNAVAILABLE,
+        ("/export/", Some([0])) => Err(Refusal::unavailable(
             "the cluster was unavailable; open the replica again",
         )),
         ("/export/", Some(&[generation])) => {

@@ -196,13 +196,10 @@ impl Inner {
         let (admission, mut is_ending) = self.admit();
         let deliveries = Arc::new(Deliveries::new(reset));
         let has_heartbeats = Arc::new(AtomicBool::new(false));
-        let stream = heartbeat::Sender::new(
+        let stream = TokioIo::new(heartbeat::Sender::new(
             Connection::new(received, stream, limits.patience, Arc::clone(&deliveries)),
             Arc::clone(&has_heartbeats),
             is_ending.clone(),
-        );
-        let stream = TokioIo::new(heartbeat::SharedSender::new(
-            stream,
             self.heartbeats.clone(),
         ));
         let foreign_keys = Arc::new(ConnectionSettings::new(

@@ -57,6 +57,11 @@ impl Upload {
         Self::of(Source::Whole(Some(body)), Duration::ZERO)
     }
 
+    /// Takes the body, and leaves one that has been consumed.
+    pub(crate) fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::of(Source::Whole(None), Duration::ZERO))
+    }
+
     fn of(body: Source, timeout: Duration) -> Self {
         Self {
             body,

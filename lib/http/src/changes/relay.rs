@@ -40,20 +40,19 @@ impl RelayedFeeds {
         }
         let (head, mut feed) = response.into_parts();
         let mut is_ending = self.is_ending.subscribe();
-        let unavailable = |reason: String| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason);
         let body = body::produce(account, move |mut out| async move {
             loop {
                 let frame = tokio::select! {
                     biased;
                     _ = is_ending.wait_for(|is_ending| *is_ending) => {
-                        return Err(unavailable("this node is shutting down; use another node".to_owned()));
+                        return Err(Refusal::unavailable("this node is shutting down; use another node"));
                     }
                     frame = feed.frame() => frame,
                 };
                 let Some(frame) = frame else {
                     return Ok(out);
                 };
-                let frame = frame.map_err(|error| unavailable(error.to_string()))?;
+                let frame = frame.map_err(|error| Refusal::unavailable(error.to_string()))?;
                 out.take(frame.into_data().unwrap_or_default()).await?;
             }
         });

@@ -22,12 +22,12 @@ pub(crate) fn boxed<T>(task: impl Future<Output = T> + Send + 'static) -> Boxed<
 
 /// Declares a trait, and implements it for all types that have another one.
 macro_rules! object_safe {
-    ($name:ident $(: $bound:ident)? for $original:ident { $(fn $method:ident $(<$lifetime:lifetime>)? ($($parameter:tt)*) $(-> $result:ty)? $body:block)* }) => {
+    ($name:ident $(: $bound:ident)? for $type:ty where $generic:ident: $original:ident { $(fn $method:ident $(<$lifetime:lifetime>)? ($($parameter:tt)*) $(-> $result:ty)? $body:block)* }) => {
         pub(crate) trait $name: Send $(+ $bound)? {
             $(fn $method $(<$lifetime>)? ($($parameter)*) $(-> $result)?;)*
         }
 
-        impl<T: $original> $name for T {
+        impl<$generic: $original> $name for $type {
             $(fn $method $(<$lifetime>)? ($($parameter)*) $(-> $result)? $body)*
         }
     };

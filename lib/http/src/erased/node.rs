@@ -23,7 +23,7 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
-object_safe!(DynNode: Sync for Node {
+object_safe!(DynNode: Sync for T where T: Node {
     fn login_error(&self) -> Option<String> { Node::login_error(self) }
     fn status(&self) -> Status { Node::status(self) }
     fn latency(&self) -> Duration { Node::latency(self) }
@@ -44,7 +44,7 @@ object_safe!(DynNode: Sync for Node {
     fn transfer(&self, to: Option<u64>) -> Fallible<'_> { Box::pin(Node::transfer(self, to)) }
     fn end_transaction(&self, id: u64) -> Boxed<'_, bool> { Box::pin(Node::end_transaction(self, id)) }
     fn open_for<'a>(&'a self, permit: &'a Permit, database: &'a str, reads: ReadConsistency) -> Fallible<'a, AnySession> {
-        Box::pin(Node::open_for(self, permit, database, reads).map_ok(AnySession::new))
+        Box::pin(Node::open_for(self, permit, database, reads).map_ok(|it| Box::new(it) as _))
     }
     fn dial(&self, member: u64) -> Boxed<'_, io::Result<Box<dyn Stream>>> {
         Box::pin(Node::dial(self, member).map_ok(|it| Box::new(it) as _))
@@ -95,28 +95,8 @@ pub(crate) fn caller<N: Node>(node: &Arc<N>, caller: N::Caller) -> Caller {
     Arc::new((Arc::clone(node), caller))
 }
 
-pub(crate) trait DynCaller: Send + Sync {
-    fn authorize<'a>(
-        &'a self,
-        credentials: &'a Credentials,
-        forwarded: Forwarded<'a>,
-        database: &'a str,
-    ) -> Boxed<'a, Permit>;
-    fn forwarded<'a>(&'a self, description: &'a str) -> Boxed<'a, Option<Caller>>;
-    fn readable<'a>(
-        &'a self,
-        credentials: &'a Credentials,
-        databases: BTreeSet<String>,
-    ) -> Boxed<'a, BTreeSet<String>>;
-}
-
-impl<N: Node> DynCaller for (Arc<N>, N::Caller) {
-    fn authorize<'a>(
-        &'a self,
-        credentials: &'a Credentials,
-        forwarded: Forwarded<'a>,
-        database: &'a str,
-    ) -> Boxed<'a, Permit> {
+object_safe!(DynCaller: Sync for (Arc<N>, N::Caller) where N: Node {
+    fn authorize<'a>(&'a self, credentials: &'a Credentials, forwarded: Forwarded<'a>, database: &'a str) -> Boxed<'a, Permit> {
         Box::pin(self.0.authorize(&self.1, credentials, forwarded, database))
     }
 
@@ -125,11 +105,7 @@ impl<N: Node> DynCaller for (Arc<N>, N::Caller) {
         Box::pin(async { Some(caller(&self.0, found.await?)) })
     }
 
-    fn readable<'a>(
-        &'a self,
-        credentials: &'a Credentials,
-        databases: BTreeSet<String>,
-    ) -> Boxed<'a, BTreeSet<String>> {
+    fn readable<'a>(&'a self, credentials: &'a Credentials, databases: BTreeSet<String>) -> Boxed<'a, BTreeSet<String>> {
         Box::pin(self.0.readable(&self.1, credentials, databases))
     }
-}
+});

@@ -6,17 +6,11 @@ use ferrolite_wire::outcome::Ticket;
 
 use super::sinks::{AnyRows, DynRows};
 use super::{Fallible, object_safe};
-use crate::{Description, ExecSummary, Failure, Interrupter, Permit, Rows, Session, Statement};
+use crate::{Description, ExecSummary, Interrupter, Permit, Session, Statement};
 
-pub(crate) struct AnySession(Box<dyn DynSession>);
+pub(crate) type AnySession = Box<dyn DynSession>;
 
-impl AnySession {
-    pub(super) fn new(session: impl Session) -> Self {
-        Self(Box::new(session))
-    }
-}
-
-object_safe!(DynSession for Session {
+object_safe!(DynSession for T where T: Session {
     fn run<'a>(&'a mut self, statement: Statement, rows: &'a mut dyn DynRows) -> Fallible<'a, ExecSummary> {
         Box::pin(async move { Session::run(self, statement, &mut AnyRows(rows)).await })
     }
@@ -30,49 +24,3 @@ object_safe!(DynSession for Session {
     fn contention(&self) -> Box<dyn Fn() -> bool + Send + Sync> { Session::contention(self) }
     fn interrupter(&self) -> Interrupter { Session::interrupter(self) }
 });
-
-impl Session for AnySession {
-    async fn run(
-        &mut self,
-        statement: Statement,
-        rows: &mut impl Rows,
-    ) -> Result<ExecSummary, Failure> {
-        self.0.run(statement, rows).await
-    }
-
-    async fn describe(&mut self, sql: &str) -> Result<Description, Failure> {
-        self.0.describe(sql).await
-    }
-
-    fn renew(&mut self, permit: &Permit) {
-        self.0.renew(permit);
-    }
-
-    async fn prepare_to_write(&mut self) -> Result<(), Failure> {
-        self.0.prepare_to_write().await
-    }
-
-    async fn set_busy_timeout(&mut self, timeout: Duration) -> Result<(), Failure> {
-        self.0.set_busy_timeout(timeout).await
-    }
-
-    fn set_ticket(&mut self, ticket: Option<Ticket>) {
-        self.0.set_ticket(ticket);
-    }
-
-    fn suspend(&mut self) {
-        self.0.suspend();
-    }
-
-    fn in_transaction(&self) -> bool {
-        self.0.in_transaction()
-    }
-
-    fn contention(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
-        self.0.contention()
-    }
-
-    fn interrupter(&self) -> Interrupter {
-        self.0.interrupter()
-    }
-}

@@ -7,7 +7,7 @@ use ferrolite_wire::changes::{Changes, FullPosition, History};
 use super::{Fallible, object_safe};
 use crate::{ChangeSink, Chunks, Failure, ResultHeader, Rows};
 
-object_safe!(DynRows for Rows {
+object_safe!(DynRows for T where T: Rows {
     fn begin(&mut self, head: &ResultHeader) { Rows::begin(self, head) }
     fn take(&mut self, values: Vec<Value>) -> Fallible<'_> { Box::pin(Rows::take(self, values)) }
     fn accepts_infinity(&self) -> bool { Rows::accepts_infinity(self) }
@@ -29,7 +29,7 @@ impl Rows for AnyRows<'_> {
     }
 }
 
-object_safe!(DynChunks for Chunks {
+object_safe!(DynChunks for T where T: Chunks {
     fn take(&mut self, chunk: Bytes) -> Fallible<'_> { Box::pin(Chunks::take(self, chunk)) }
     fn set_position(&mut self, position: FullPosition) { Chunks::set_position(self, position) }
     fn set_length(&mut self, bytes: u64) { Chunks::set_length(self, bytes) }
@@ -51,7 +51,7 @@ impl Chunks for AnyChunks<'_> {
     }
 }
 
-object_safe!(DynChangeSink for ChangeSink {
+object_safe!(DynChangeSink for T where T: ChangeSink {
     fn take<'a>(&'a mut self, changes: &'a Changes) -> Fallible<'a> { Box::pin(ChangeSink::take(self, changes)) }
     fn history(&self) -> Option<History> { ChangeSink::history(self) }
     fn set_history(&mut self, history: Option<History>) { ChangeSink::set_history(self, history) }

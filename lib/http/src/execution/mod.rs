@@ -1,4 +1,4 @@
-//! Statement execution on a [`Session`], shared by rqlite's API and Hrana.
+//! Statement execution on a [session](AnySession), shared by rqlite's API and Hrana.
 
 pub(crate) mod cursor;
 pub(crate) mod discard_rows;
@@ -10,18 +10,33 @@ pub(crate) mod working_memory;
 
 use std::sync::Arc;
 
+use ferrolite_wire::Value;
+
 use self::discard_rows::DiscardRows;
 use crate::access::AccessLevel;
-use crate::node::{Failure, Session, Statement};
+use crate::erased::AnySession;
+use crate::node::{Failure, Statement};
+
+impl Statement {
+    /// The only statement of `sql`.
+    pub(crate) fn single(sql: Arc<str>, parameters: Vec<Value>, extent: AccessLevel) -> Self {
+        Self {
+            sql,
+            at: 0,
+            parameters,
+            extent,
+            alone: true,
+        }
+    }
+
+    /// A statement of the server's own that returns no rows.
+    pub(crate) fn control(sql: &str) -> Self {
+        Self::single(sql.into(), Vec::new(), AccessLevel::Writes)
+    }
+}
 
 /// Runs a statement that returns no rows.
-pub(crate) async fn control(session: &mut impl Session, sql: &str) -> Result<(), Failure> {
-    let statement = Statement {
-        sql: Arc::from(sql),
-        at: 0,
-        parameters: Vec::new(),
-        extent: AccessLevel::Writes,
-        alone: true,
-    };
+pub(crate) async fn control(session: &mut AnySession, sql: &str) -> Result<(), Failure> {
+    let statement = Statement::control(sql);
     session.run(statement, &mut DiscardRows).await.map(drop)
 }

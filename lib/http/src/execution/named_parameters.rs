@@ -6,10 +6,10 @@
 use std::collections::HashMap;
 use std::fmt;
 
-use ferrolite_sql_text::lexer::tokens;
 use ferrolite_sql_text::{Parameters, statements};
 use ferrolite_wire::{ErrorCode, Value};
 
+use super::read_only::begins_with;
 use crate::node::Failure;
 
 /// The values that a client sends with its SQL.
@@ -117,7 +117,7 @@ impl<'a> Binder<'a> {
             });
             match value {
                 Some(value) => set(number, value),
-                None if is_explain(sql) => {}
+                None if begins_with(sql, &["explain"]) => {}
                 None => {
                     let name = name.map_or_else(|| format!("?{number}"), str::to_owned);
                     return Err(Mismatch::Missing(name));
@@ -143,9 +143,4 @@ impl<'a> Binder<'a> {
         }
         Ok(())
     }
-}
-
-fn is_explain(sql: &str) -> bool {
-    let first = tokens(sql).find(|token| token.text(sql) != ";");
-    first.is_some_and(|first| first.is_keyword(sql, "explain"))
 }

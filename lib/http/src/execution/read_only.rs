@@ -85,12 +85,13 @@ impl Effect {
 
 /// Whether `sql` begins like a query.
 pub(crate) fn is_query(sql: &str) -> bool {
+    begins_with(sql, &["select", "values", "with"])
+}
+
+/// Whether the first statement in `sql` begins with one of these keywords.
+pub(super) fn begins_with(sql: &str, words: &[&str]) -> bool {
     let first = tokens(sql).find(|token| token.kind != TokenKind::Semicolon);
-    first.is_some_and(|first| {
-        ["select", "values", "with"]
-            .iter()
-            .any(|word| first.is_keyword(sql, word))
-    })
+    first.is_some_and(|first| words.iter().any(|word| first.is_keyword(sql, word)))
 }
 
 /// The part of `sql` before its first semicolon.

@@ -8,7 +8,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use ferrolite_sql_text::lexer::significant_bytes;
 use ferrolite_sql_text::{Parameters, statements};
@@ -19,13 +18,12 @@ use hyper::header::HeaderName;
 use parking_lot::Mutex;
 
 use crate::access::AccessLevel;
+use crate::erased::AnySession;
+use crate::execution::discard_rows::DiscardRows;
 use crate::execution::read_only::is_query;
 use crate::execution::script_progress::Observer;
 use crate::forward::tickets::{self, TICKET};
-use crate::node::{
-    Column, Description, ExecSummary, Failure, Interrupter, ResultHeader, Rows, Session, Statement,
-};
-use crate::permit::Permit;
+use crate::node::{Column, ExecSummary, Failure, ResultHeader, Rows, Statement};
 
 /// Marks a request that is sent again although an earlier attempt may have been executed.
 pub(crate) const RESENT: HeaderName = HeaderName::from_static("x-ferrolite-resent");
@@ -67,13 +65,16 @@ impl Attempt {
 
     /// Whether the response so far does not tell what has been committed.
     pub(crate) fn is_unknown(&self) -> bool {
-        self.shared.is_unknown.load(Ordering::Relaxed)
-            || self
-                .shared
-                .replay
-                .lock()
-                .as_ref()
-                .is_some_and(|it| !it.is_empty())
+        let Shared { is_unknown, replay } = &*self.shared;
+        is_unknown.load(Ordering::Relaxed) || replay.lock().iter().any(|it| !it.is_empty())
+    }
+
+    fn mark_unknown(&self) {
+        self.shared.is_unknown.store(true, Ordering::Relaxed);
+    }
+
+    fn next_step(&self) -> Option<(Step, Vec<Value>)> {
+        self.shared.replay.lock().as_mut()?.pop()
     }
 }
 
@@ -85,19 +86,20 @@ fn unknown() -> Failure {
 }
 
 /// See the [module](self).
-pub(crate) struct RetryGuard<S> {
-    session: S,
+pub(crate) struct RetryGuard {
+    /// For calls other than running a statement and asking for the transaction.
+    pub(crate) inner: AnySession,
     pub(crate) attempt: Attempt,
     has_hidden_write: bool,
     /// The transaction of a replay is open.
     pub(crate) replays_transaction: bool,
 }
 
-impl<S: Session> RetryGuard<S> {
-    pub(crate) fn new(mut session: S, attempt: Attempt) -> Self {
-        session.set_ticket(attempt.ticket);
+impl RetryGuard {
+    pub(crate) fn new(mut inner: AnySession, attempt: Attempt) -> Self {
+        inner.set_ticket(attempt.ticket);
         Self {
-            session,
+            inner,
             attempt,
             has_hidden_write: false,
             replays_transaction: false,
@@ -106,7 +108,7 @@ impl<S: Session> RetryGuard<S> {
 
     /// The session continues with another request.
     pub(crate) fn begin_request(&mut self, attempt: Attempt) {
-        self.session.set_ticket(attempt.ticket);
+        self.inner.set_ticket(attempt.ticket);
         (self.attempt, self.has_hidden_write) = (attempt, false);
     }
 
@@ -116,19 +118,12 @@ impl<S: Session> RetryGuard<S> {
         rows: &mut impl Rows,
     ) -> Result<ExecSummary, Failure> {
         let sql = statement.sql.get(statement.at..).unwrap_or_default();
-        let next = self
-            .attempt
-            .shared
-            .replay
-            .lock()
-            .as_mut()
-            .and_then(Vec::pop);
-        let (step, values) = match next {
+        let (step, values) = match self.attempt.next_step() {
             Some(next) if next.0.sql_bytes == significant_bytes(sql) => next,
             // Some clients follow each statement with such a query. Others could depend on the lost session.
             None if sql.eq_ignore_ascii_case("SELECT 1") => {
                 statement.extent = AccessLevel::Reads;
-                return self.session.run(statement, rows).await;
+                return self.inner.run(statement, rows).await;
             }
             _ => return Err(unknown()),
         };
@@ -166,20 +161,15 @@ impl<S: Session> RetryGuard<S> {
     pub(crate) fn has_hidden_write(&self) -> bool {
         self.has_hidden_write
     }
-}
 
-impl<S: Session> Session for RetryGuard<S> {
-    async fn run(
+    pub(crate) async fn run(
         &mut self,
         mut statement: Statement,
         rows: &mut impl Rows,
     ) -> Result<ExecSummary, Failure> {
         if self.attempt.is_replay() {
             return Box::pin(self.replay(statement, rows)).await.map_err(|_| {
-                self.attempt
-                    .shared
-                    .is_unknown
-                    .store(true, Ordering::Relaxed);
+                self.attempt.mark_unknown();
                 unknown()
             });
         }
@@ -190,7 +180,7 @@ impl<S: Session> Session for RetryGuard<S> {
             statement.extent = AccessLevel::Reads;
         }
         let mut rows = Observer::new(rows);
-        let ran = self.session.run(statement, &mut rows).await;
+        let ran = self.inner.run(statement, &mut rows).await;
         let ran = ran.map_err(|failure| {
             if is_restricted && failure.code == ErrorCode::READONLY {
                 unknown()
@@ -200,46 +190,20 @@ impl<S: Session> Session for RetryGuard<S> {
         });
         let is_unknown =
             matches!(&ran, Err(failure) if failure.code == ErrorCode::IOERR_LEADERSHIP_LOST);
-        self.attempt
-            .shared
-            .is_unknown
-            .fetch_or(is_unknown, Ordering::Relaxed);
+        if is_unknown {
+            self.attempt.mark_unknown();
+        }
         self.has_hidden_write |= may_hide_write && (rows.writes || is_unknown);
         ran
     }
 
-    fn describe(&mut self, sql: &str) -> impl Future<Output = Result<Description, Failure>> + Send {
-        self.session.describe(sql)
+    /// Runs a statement that returns no rows.
+    pub(crate) async fn control(&mut self, sql: &str) -> Result<(), Failure> {
+        let statement = Statement::control(sql);
+        self.run(statement, &mut DiscardRows).await.map(drop)
     }
 
-    fn renew(&mut self, permit: &Permit) {
-        self.session.renew(permit);
-    }
-
-    fn prepare_to_write(&mut self) -> impl Future<Output = Result<(), Failure>> + Send {
-        self.session.prepare_to_write()
-    }
-
-    fn set_busy_timeout(
-        &mut self,
-        timeout: Duration,
-    ) -> impl Future<Output = Result<(), Failure>> + Send {
-        self.session.set_busy_timeout(timeout)
-    }
-
-    fn suspend(&mut self) {
-        self.session.suspend();
-    }
-
-    fn in_transaction(&self) -> bool {
-        self.replays_transaction || self.session.in_transaction()
-    }
-
-    fn contention(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
-        self.session.contention()
-    }
-
-    fn interrupter(&self) -> Interrupter {
-        self.session.interrupter()
+    pub(crate) fn in_transaction(&self) -> bool {
+        self.replays_transaction || self.inner.in_transaction()
     }
 }

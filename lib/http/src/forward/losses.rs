@@ -15,14 +15,6 @@ pub(crate) struct Losses {
     is_final: bool,
 }
 
-/// An attempt whose response never arrived.
-pub(super) struct Attempt {
-    pub(super) leader: u64,
-    pub(super) sent: Sent,
-    /// Whether the leader was known to be replaced when the attempt ended.
-    pub(super) is_replaced: bool,
-}
-
 /// The moment at which a request was sent, and the activity of its connection.
 pub(super) struct Sent {
     at: Instant,
@@ -47,13 +39,14 @@ impl Sent {
 }
 
 impl Losses {
-    pub(super) fn record(&mut self, attempt: &Attempt) {
+    /// Records an attempt whose response never arrived, and whether its leader was known to be replaced when it ended.
+    pub(super) fn record(&mut self, leader: u64, sent: &Sent, is_replaced: bool) {
         // A node that outlives its leadership has handed it over, or was deposed.
-        if attempt.is_replaced && attempt.sent.last_heard.get().elapsed() < 2 * INTERVAL {
+        if is_replaced && sent.last_heard.get().elapsed() < 2 * INTERVAL {
             return;
         }
-        let is_second = *self.first.get_or_insert(attempt.leader) != attempt.leader;
-        self.is_final |= attempt.sent.was_running() || is_second;
+        let is_second = *self.first.get_or_insert(leader) != leader;
+        self.is_final |= sent.was_running() || is_second;
     }
 
     /// Returns the error for a read that must not be sent again.

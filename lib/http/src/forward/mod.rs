@@ -5,7 +5,6 @@ mod losses;
 mod pool;
 pub(crate) mod tickets;
 
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,9 +19,8 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
 
 use self::keepalive::Keepalives;
 pub(crate) use self::losses::Losses;
-use self::losses::{Attempt, Sent};
+use self::losses::Sent;
 use self::pool::{ConnectionPool, PooledConnection};
-use self::tickets::Ticketing;
 use crate::access::{Rights, unauthorized};
 use crate::body::Body;
 use crate::compatibility::Tenant;
@@ -34,7 +32,7 @@ use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::{self, Refusal};
 use crate::upload::BufferedBody;
-use crate::{changes, hrana, members, replicas, route, rqlite};
+use crate::{changes, hrana, members, replicas, reply, route, rqlite};
 
 /// Marks a request as forwarded, so that it is not forwarded again. The value lists the sender's rights, and
 /// describes the caller.
@@ -48,27 +46,6 @@ const HOP_BY_HOP: [HeaderName; 6] = [CONNECTION, EXPECT, TE, TRAILER, TRANSFER_E
 /// How long a former leader may take to answer a request that it has already received.
 const FORMER_LEADER_GRACE: Duration = Duration::from_secs(1);
 
-/// The original sender of a forwarded request.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Sender {
-    /// The sender's rights.
-    pub(crate) rights: Rights,
-    /// The authenticated user, if any.
-    pub(crate) user: Option<Arc<str>>,
-    /// Describes the identity that the transport has established.
-    caller: Option<Cow<'static, str>>,
-}
-
-impl Sender {
-    pub(crate) fn of(permit: &Permit) -> Self {
-        Self {
-            rights: permit.rights(),
-            user: permit.user().cloned(),
-            caller: permit.caller().cloned(),
-        }
-    }
-}
-
 /// The unverified user name in a forwarded request.
 pub(crate) fn user(headers: &HeaderMap) -> Option<&str> {
     std::str::from_utf8(headers.get(USER)?.as_bytes()).ok()
@@ -76,6 +53,7 @@ pub(crate) fn user(headers: &HeaderMap) -> Option<&str> {
 
 /// Forwards requests over pooled connections.
 pub(crate) struct Forwarder {
+    pub(crate) node: Arc<dyn DynNode>,
     pool: ConnectionPool,
     keepalives: Arc<Keepalives>,
 }
@@ -123,9 +101,10 @@ pub(crate) fn only_reads(route: &str, body: &BufferedBody, account: &Account) ->
 
 impl Forwarder {
     /// `stream_timeout` is how long the leader keeps an idle stream in a transaction.
-    pub(crate) fn new(stream_timeout: Duration) -> Self {
+    pub(crate) fn new(node: Arc<dyn DynNode>, stream_timeout: Duration) -> Self {
         let pool = ConnectionPool::default();
         Self {
+            node,
             keepalives: Arc::new(Keepalives::new(pool.clone(), stream_timeout)),
             pool,
         }
@@ -134,42 +113,22 @@ impl Forwarder {
     /// Forwards a request to `leader`.
     pub(crate) async fn forward(
         &self,
-        node: &Arc<dyn DynNode>,
         leader: u64,
-        sender: &Sender,
+        sender: &Permit,
         request: Request<Body>,
     ) -> Result<Response<Body>, Refusal> {
-        let link = self.connect(&**node, leader).await?;
-        self.send(node, link, sender, request).await
-    }
-
-    /// Like [`forward`](Self::forward), for one attempt of a request that may be retried.
-    pub(crate) async fn attempt(
-        &self,
-        node: &Arc<dyn DynNode>,
-        leader: u64,
-        sender: &Sender,
-        mut request: Request<Body>,
-        losses: &mut Losses,
-        ticketing: &mut Ticketing,
-    ) -> Result<Response<Body>, Refusal> {
-        let link = self.connect(&**node, leader).await?;
-        ticketing.apply(link.horizon, request.headers_mut())?;
-        self.send_recording(node, link, sender, request, losses)
-            .await
+        let (link, mut losses) = (self.connect(leader).await?, Losses::default());
+        self.send(link, sender, request, &mut losses).await
     }
 
     /// Returns a working connection to the leader. After a failure the request can be sent to the next leader.
-    pub(crate) async fn connect(
-        &self,
-        node: &dyn DynNode,
-        leader: u64,
-    ) -> Result<PooledConnection, Refusal> {
+    pub(crate) async fn connect(&self, leader: u64) -> Result<PooledConnection, Refusal> {
+        let node = &*self.node;
         tokio::select! {
             biased;
             link = self.pool.get(node, leader) => link.map_err(|error| {
                 let why = format!("leader not contactable: {}", describe(&error));
-                Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).with_code(refusal::UNDONE)
+                Refusal::unavailable(why).with_code(refusal::UNDONE)
             }),
             _ = node.leader(|now| now != Leader::At(leader)) => Err(Refusal::no_leader()),
         }
@@ -178,32 +137,19 @@ impl Forwarder {
     /// Forwards a request over an established connection to the leader.
     pub(crate) async fn send(
         &self,
-        node: &Arc<dyn DynNode>,
         link: PooledConnection,
-        sender: &Sender,
-        request: Request<Body>,
-    ) -> Result<Response<Body>, Refusal> {
-        let mut losses = Losses::default();
-        self.send_recording(node, link, sender, request, &mut losses)
-            .await
-    }
-
-    async fn send_recording(
-        &self,
-        node: &Arc<dyn DynNode>,
-        link: PooledConnection,
-        sender: &Sender,
+        sender: &Permit,
         mut request: Request<Body>,
         losses: &mut Losses,
     ) -> Result<Response<Body>, Refusal> {
         for header in HOP_BY_HOP.iter().chain(&BROWSER_HEADERS) {
             request.headers_mut().remove(header);
         }
-        let forwarded = sender.rights.to_header(sender.caller.as_deref());
+        let forwarded = sender.rights().to_header(sender.caller());
         request.headers_mut().insert(FORWARDED, forwarded);
         request.headers_mut().remove(USER);
         // A name that is not a valid header value is omitted.
-        let user = sender.user.as_ref();
+        let user = sender.user();
         let user = user.and_then(|user| HeaderValue::from_bytes(user.as_bytes()).ok());
         if let Some(user) = user {
             request.headers_mut().insert(USER, user);
@@ -214,7 +160,7 @@ impl Forwarder {
         }
         *request.version_mut() = Version::HTTP_11;
         *request.uri_mut() = path_of(request.uri());
-        let leader = link.member;
+        let (node, leader) = (&self.node, link.member);
         let covered = self.keepalives.cover(node, leader, &mut request);
         let is_lost = async {
             node.leader(|now| now != Leader::At(leader)).await;
@@ -223,7 +169,7 @@ impl Forwarder {
         };
         let mut sent = Sent::now(&link.last_heard);
         let (answer, is_deposed) = tokio::select! {
-            answer = self.exchange(&**node, link, request, &mut sent) => (answer, false),
+            answer = self.exchange(link, request, &mut sent) => (answer, false),
             () = is_lost => {
                 let message = "leadership lost: whether the request took effect is unknown";
                 (Err(Refusal::lost(message)), true)
@@ -231,11 +177,8 @@ impl Forwarder {
         };
         if answer.as_ref().is_err_and(Refusal::is_lost) {
             let now = node.leader(|_| true).await;
-            losses.record(&Attempt {
-                leader,
-                sent,
-                is_replaced: is_deposed || (now != Leader::Unknown && now != Leader::At(leader)),
-            });
+            let is_replaced = is_deposed || (now != Leader::Unknown && now != Leader::At(leader));
+            losses.record(leader, &sent, is_replaced);
         }
         match covered {
             Some(covered) => answer.map(|response| covered.relay(response)),
@@ -246,7 +189,6 @@ impl Forwarder {
     /// `sent` receives the time and the activity of the connection that carries the request.
     async fn exchange(
         &self,
-        node: &dyn DynNode,
         mut link: PooledConnection,
         mut request: Request<Body>,
         sent: &mut Sent,
@@ -263,7 +205,7 @@ impl Forwarder {
                 return Err(lost(error.error()));
             };
             request = unsent;
-            link = self.connect(node, link.member).await?;
+            link = self.connect(link.member).await?;
             *sent = Sent::now(&link.last_heard);
         };
         let mut response = response.map(Body::Forwarded);
@@ -278,7 +220,6 @@ impl Forwarder {
     /// Sends queued writes to the leader and returns the response body.
     pub(crate) async fn post(
         &self,
-        node: &Arc<dyn DynNode>,
         leader: u64,
         path: &str,
         headers: HeaderMap,
@@ -292,11 +233,8 @@ impl Forwarder {
         *request.method_mut() = Method::POST;
         *request.uri_mut() = uri;
         *request.headers_mut() = headers;
-        let sender = Sender {
-            rights: Rights::WRITE,
-            ..Sender::of(permit)
-        };
-        let response = self.forward(node, leader, &sender, request).await?;
+        let sender = permit.with_rights(Rights::WRITE);
+        let response = self.forward(leader, &sender, request).await?;
         let status = response.status();
         if status.is_success() {
             return Ok(response.into_body());
@@ -361,8 +299,7 @@ pub(crate) async fn redirect(
     let tenant = tenant.unwrap_or_default();
     let location = url.map(|url| format!("{url}{tenant}{}", path_of(&head.uri)));
     let location = location.and_then(|url| HeaderValue::try_from(url).ok());
-    let mut response = Response::new(Body::Whole(Bytes::new()));
-    *response.status_mut() = StatusCode::MOVED_PERMANENTLY;
+    let mut response = reply::empty(StatusCode::MOVED_PERMANENTLY);
     response
         .headers_mut()
         .insert(LOCATION, location.ok_or_else(Refusal::no_leader)?);

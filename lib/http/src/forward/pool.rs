@@ -30,7 +30,7 @@ pub(crate) struct PooledConnection {
     pub(crate) sender: SendRequest<Body>,
     pub(super) last_heard: LastHeard,
     /// That of the last response.
-    pub(super) horizon: Option<Horizon>,
+    pub(crate) horizon: Option<Horizon>,
     last_used: Instant,
 }
 

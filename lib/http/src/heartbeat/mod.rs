@@ -20,7 +20,7 @@ use hyper::header::HeaderName;
 
 pub(crate) use self::receiver::{LastHeard, Receiver};
 pub(crate) use self::sender::Sender;
-pub(crate) use self::shared::{Connections, SharedSender};
+pub(crate) use self::shared::Connections;
 
 /// Requests heartbeats. Its value is the highest version of the framing that the sender can read.
 pub(crate) const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-heartbeats");

@@ -4,17 +4,25 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 
 use bytes::{Buf, BufMut, BytesMut};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 
+use super::shared::{Beating, Connections};
 use super::{FRAME_BYTES, INTERVAL, VERSION};
 
 /// See the [module](self).
 pub(crate) struct Sender<S> {
+    state: Arc<Mutex<State<S>>>,
+    /// It joins these when its heartbeats begin. `None` once it has joined.
+    connections: Option<Connections>,
+}
+
+struct State<S> {
     stream: S,
     is_requested: Arc<AtomicBool>,
     /// A node that shuts down sends no heartbeats, because it waits for every connection that makes progress.
@@ -22,26 +30,36 @@ pub(crate) struct Sender<S> {
     /// Expires when the next heartbeat is due. `None` while the output is not framed.
     timer: Option<Pin<Box<Sleep>>>,
     unsent: BytesMut,
+    /// The connection's task, which must be the one that the socket and the timer wake.
+    task: Waker,
 }
 
-impl<S: AsyncWrite + Unpin> Sender<S> {
+impl<S> Sender<S> {
     /// Passes `stream` through unchanged until `is_requested` is set.
     pub(crate) fn new(
         stream: S,
         is_requested: Arc<AtomicBool>,
         is_ending: watch::Receiver<bool>,
+        connections: Connections,
     ) -> Self {
-        Self {
+        let state = State {
             stream,
             is_requested,
             is_ending,
             timer: None,
             unsent: BytesMut::new(),
+            task: Waker::noop().clone(),
+        };
+        Self {
+            state: Arc::new(Mutex::new(state)),
+            connections: Some(connections),
         }
     }
+}
 
+impl<S: AsyncWrite + Unpin> State<S> {
     /// Whether output is framed. Starts the framing if it has just been requested.
-    pub(super) fn is_framed(&mut self) -> bool {
+    fn is_framed(&mut self) -> bool {
         if self.timer.is_none() && self.is_requested.load(Ordering::Relaxed) {
             self.timer = Some(Box::pin(sleep(INTERVAL)));
             self.unsent.put_u8(VERSION);
@@ -59,26 +77,10 @@ impl<S: AsyncWrite + Unpin> Sender<S> {
         Poll::Ready(Ok(()))
     }
 
-    /// Sends a heartbeat if the connection's task has not done so in time.
-    pub(super) fn send_overdue(&mut self, context: &mut Context<'_>) {
-        if (self.timer.as_ref()).is_some_and(|timer| Instant::now() >= timer.deadline()) {
-            self.beat(context);
-            // The task flushes the stream and sees its errors.
-            drop(self.poll_unsent(context));
-            context.waker().wake_by_ref();
-        }
-    }
-
-    /// Sends two heartbeats at once, which show the receiver that its request may be running.
-    pub(super) fn announce(&mut self, context: &mut Context<'_>) {
-        if self.timer.is_some() && !*self.is_ending.borrow() {
-            if self.unsent.len() < FRAME_BYTES {
-                self.unsent.put_bytes(0, 2 * size_of::<u32>());
-            }
-            // The task sees the stream's errors.
-            drop(Pin::new(&mut *self).poll_flush(context));
-            context.waker().wake_by_ref();
-        }
+    fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.beat(context);
+        ready!(self.poll_unsent(context))?;
+        Pin::new(&mut self.stream).poll_flush(context)
     }
 
     /// Queues a heartbeat if one is due, and has the task woken for the next.
@@ -96,17 +98,43 @@ impl<S: AsyncWrite + Unpin> Sender<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Sender<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+impl<S: AsyncWrite + Unpin + Send> Beating for Mutex<State<S>> {
+    fn send_overdue(&self) {
+        let mut state = self.lock();
+        if (state.timer.as_ref()).is_some_and(|timer| Instant::now() >= timer.deadline()) {
+            let task = state.task.clone();
+            state.beat(&mut Context::from_waker(&task));
+            // The task flushes the stream and sees its errors.
+            drop(state.poll_unsent(&mut Context::from_waker(&task)));
+            task.wake();
+        }
+    }
+
+    fn announce(&self) {
+        let mut state = self.lock();
+        if state.timer.is_some() && !*state.is_ending.borrow() {
+            if state.unsent.len() < FRAME_BYTES {
+                state.unsent.put_bytes(0, 2 * size_of::<u32>());
+            }
+            let task = state.task.clone();
+            // The task sees the stream's errors.
+            drop(state.poll_flush(&mut Context::from_waker(&task)));
+            task.wake();
+        }
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Sender<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for Sender<S> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.state.lock().stream).poll_read(context, buffer)
+    }
+}
+
+impl<S: AsyncWrite + Unpin + Send + 'static> AsyncWrite for Sender<S> {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -116,39 +144,44 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Sender<S> {
     }
 
     fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        if !self.is_framed() {
-            return Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        let this = self.get_mut();
+        let mut state = this.state.lock();
+        if !state.is_framed() {
+            return Pin::new(&mut state.stream).poll_write_vectored(context, slices);
         }
-        ready!(self.poll_unsent(context))?;
+        state.task.clone_from(context.waker());
+        if let Some(connections) = this.connections.take() {
+            connections.add(Arc::<Mutex<State<S>>>::downgrade(&this.state));
+        }
+        ready!(state.poll_unsent(context))?;
         let offered: usize = slices.iter().map(|slice| slice.len()).sum();
         let length = offered.min(FRAME_BYTES);
-        self.unsent.put_uint_le(length as u64, size_of::<u32>());
+        state.unsent.put_uint_le(length as u64, size_of::<u32>());
         let mut left = length;
         for slice in slices {
             let (taken, _) = slice.split_at(left.min(slice.len()));
-            self.unsent.extend_from_slice(taken);
+            state.unsent.extend_from_slice(taken);
             left -= taken.len();
         }
         Poll::Ready(Ok(length))
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        self.state.lock().stream.is_write_vectored()
     }
 
     /// hyper flushes whenever its connection is polled, also while a request is pending. That drives the heartbeats.
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.beat(context);
-        ready!(self.poll_unsent(context))?;
-        Pin::new(&mut self.stream).poll_flush(context)
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.state.lock().poll_flush(context)
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_unsent(context))?;
-        Pin::new(&mut self.stream).poll_shutdown(context)
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut state = self.state.lock();
+        ready!(state.poll_unsent(context))?;
+        Pin::new(&mut state.stream).poll_shutdown(context)
     }
 }

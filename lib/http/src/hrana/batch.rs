@@ -5,9 +5,7 @@ use super::model::{Batch, Condition};
 use super::result::{Layout, ResultWriter};
 use super::stream::Stream;
 use crate::body::Output;
-use crate::json;
 use crate::memory::Footprint;
-use crate::node::Session;
 use crate::refusal::Refusal;
 
 /// Whether each earlier step succeeded. `None` if it was skipped.
@@ -55,13 +53,13 @@ impl Condition {
 }
 
 /// Whether the next step runs.
-fn is_next(condition: Option<&Condition>, ended: &Ended, session: &impl Session) -> bool {
-    condition.is_none_or(|condition| condition.holds(ended, !session.in_transaction()))
+fn is_next(condition: Option<&Condition>, ended: &Ended, stream: &Stream) -> bool {
+    condition.is_none_or(|condition| condition.holds(ended, !stream.session.in_transaction()))
 }
 
 /// Completes the first error of a batch that has committed writes. Some clients send a script as a batch, and report
 /// only this message.
-fn with_progress<S>(mut error: StreamError, ended: &Ended, stream: &Stream<S>) -> StreamError {
+fn with_progress(mut error: StreamError, ended: &Ended, stream: &Stream) -> StreamError {
     if ended.iter().all(|end| *end == Some(true)) {
         error.message.extend(stream.script.note(false));
     }
@@ -93,9 +91,7 @@ impl Errors {
 
     async fn write(&self, ended: &Ended, out: &mut Output) -> Result<(), Refusal> {
         for (step, end) in ended.iter().enumerate() {
-            if step > 0 {
-                out.push(",");
-            }
+            out.separate(step);
             let begun = self.runs.partition_point(|(first, _)| *first <= step);
             match self.runs.get(begun.saturating_sub(1)) {
                 Some((_, error)) if *end == Some(false) => error.write(out.text()),
@@ -108,8 +104,8 @@ impl Errors {
 }
 
 /// Runs a batch, and writes its result as one object.
-pub(super) async fn write<S: Session>(
-    stream: &mut Stream<S>,
+pub(super) async fn write(
+    stream: &mut Stream,
     batch: &Batch,
     out: &mut Output,
 ) -> Result<(), RequestError> {
@@ -122,11 +118,9 @@ pub(super) async fn write<S: Session>(
     };
     out.push(r#"{"step_results":["#);
     for (nth, step) in batch.steps.iter().enumerate() {
-        if nth > 0 {
-            out.push(",");
-        }
+        out.separate(nth);
         let start = out.position();
-        let end = if is_next(step.condition.as_deref(), &ended, &stream.session) {
+        let end = if is_next(step.condition.as_deref(), &ended, stream) {
             match stream.execute(&step.stmt, out).await {
                 Ok(()) => Some(true),
                 Err(RequestError::Statement(error)) => {
@@ -152,15 +146,15 @@ pub(super) async fn write<S: Session>(
 }
 
 /// Runs a batch and streams its result as newline-delimited JSON.
-pub(super) async fn write_lines<S: Session>(
-    stream: &mut Stream<S>,
+pub(super) async fn write_lines(
+    stream: &mut Stream,
     batch: &Batch,
     out: &mut Output,
 ) -> Result<(), Refusal> {
     stream.begin_script();
     let mut ended = Vec::with_capacity(batch.steps.len());
     for (nth, step) in batch.steps.iter().enumerate() {
-        if !is_next(step.condition.as_deref(), &ended, &stream.session) {
+        if !is_next(step.condition.as_deref(), &ended, stream) {
             ended.push(None);
             continue;
         }
@@ -174,13 +168,9 @@ pub(super) async fn write_lines<S: Session>(
                 if stream.is_write(&step.stmt) {
                     lines.fail();
                 }
-                let text = out.text();
-                json::number(
-                    text,
-                    format_args!(r#"{{"type":"step_error","step":{nth},"error":"#),
-                );
-                with_progress(error, &ended, stream).write(text);
-                text.push_str("}\n");
+                write!(out, r#"{{"type":"step_error","step":{nth},"error":"#);
+                with_progress(error, &ended, stream).write(out.text());
+                out.push("}\n");
                 ended.push(Some(false));
             }
             Err(RequestError::Fatal(refusal)) => return Err(refusal),

@@ -7,7 +7,6 @@
 
 use ferrolite_sql_text::lexer::{Token, TokenKind, tokens};
 use ferrolite_sql_text::{TransactionEffect, classify};
-use hyper::StatusCode;
 
 use crate::refusal::Refusal;
 
@@ -38,10 +37,8 @@ const SECRET_BYTES: usize = 16;
 /// Generates a baton that encodes `loss`.
 pub(super) fn new(loss: Loss) -> Result<String, Refusal> {
     let mut bytes = [0; SECRET_BYTES];
-    getrandom::fill(&mut bytes).map_err(|error| {
-        let message = format!("cannot generate a baton: {error}");
-        Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message)
-    })?;
+    getrandom::fill(&mut bytes)
+        .map_err(|error| Refusal::unavailable(format!("cannot generate a baton: {error}")))?;
     let secret = bytes.iter().map(|byte| format!("{byte:02x}"));
     let last = LOSSES.iter().find(|(known, _)| *known == loss);
     Ok(secret

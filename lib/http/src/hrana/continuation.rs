@@ -82,14 +82,10 @@ impl Continuation {
             .await
             .map(|it| it.to_bytes())
             .unwrap_or_default();
-        let error = match serde_json::from_slice::<StreamError>(&text) {
-            Ok(error) if error.code.is_empty() => Refusal::new(status, error.message).into(),
-            Ok(error) => error,
-            Err(_) => Refusal::lost(format!(
-                "{status}: whether the request took effect is unknown"
-            ))
-            .into(),
-        };
+        let error = StreamError::of_response(status, &text).unwrap_or_else(|| {
+            let message = format!("{status}: whether the request took effect is unknown");
+            Refusal::lost(message).into()
+        });
         let mut failed = String::from(r#"{"type":"error","error":"#);
         error.write(&mut failed);
         failed.push('}');

@@ -41,6 +41,14 @@ impl StreamError {
         }
     }
 
+    /// Parses the body of an error response.
+    pub(super) fn of_response(status: StatusCode, body: &[u8]) -> Option<Self> {
+        Some(match serde_json::from_slice::<Self>(body).ok()? {
+            error if error.code.is_empty() => Refusal::new(status, error.message).into(),
+            error => error,
+        })
+    }
+
     /// Adapts the error of a statement to its script, of which a part has taken effect as `note` describes. No code
     /// or text may invite the client to send the script again.
     pub(super) fn after_part(self, note: &str) -> Self {

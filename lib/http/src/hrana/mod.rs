@@ -21,7 +21,7 @@ mod validation;
 
 use std::sync::Arc;
 
-use ferrolite_memory::{Account, Purpose};
+use ferrolite_memory::Purpose;
 use hyper::{Method, Response, StatusCode};
 
 pub(crate) use self::continuation::Continuation;
@@ -30,19 +30,16 @@ pub(crate) use self::retry::only_reads;
 pub(crate) use self::stream_table::StreamTable;
 
 use self::baton::Loss;
-use self::error::{JSON, RequestError};
+use self::error::JSON;
 use self::model::{Request, Text};
 use self::stream::Stream;
 use self::stream_table::Found;
-use crate::body::{self, Body, Output};
+use crate::body::{self, Body};
 use crate::body_budget::Reservation;
-use crate::erased::AnySession;
-use crate::execution::control;
-use crate::execution::retry_guard::{Attempt, RetryGuard};
+use crate::execution::retry_guard::RetryGuard;
 use crate::json::{self, Reader};
 use crate::memory::Footprint;
-use crate::node::{ReadConsistency, Session};
-use crate::permit::Permit;
+use crate::node::ReadConsistency;
 use crate::refusal::Refusal;
 use crate::reply::reply;
 use crate::service::{Call, Service};
@@ -80,10 +77,10 @@ pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Bod
 /// This precedes the search for the stream, so a refused request leaves its stream and baton as they were.
 async fn read<T: Send + 'static>(
     service: &Service,
-    call: Call,
+    call: &mut Call,
     read: fn(&mut Reader<'_>) -> Result<T, json::Error>,
 ) -> Result<(T, (Footprint, Arc<Reservation>)), Refusal> {
-    let body = service.read_body(call.upload).await?;
+    let body = service.read_body(call.upload.take()).await?;
     let memory = Footprint::of_request(&service.memory, body.bytes.len());
     let bytes = body.bytes;
     let parsed = json::parse_aside(bytes.len(), move || Reader::parse(&bytes, memory, read));
@@ -97,17 +94,16 @@ async fn read<T: Send + 'static>(
 /// Returns the stream that a baton identifies, or a new one. `first` is the first statement to run.
 async fn resume(
     service: &Service,
+    call: &Call,
     baton: Option<&str>,
     first: Option<&Text>,
-    database: String,
-    permit: &Permit,
-    attempt: Attempt,
-) -> Result<Stream<AnySession>, Refusal> {
-    let found = baton.map(|baton| service.streams.take(baton, &database, permit));
+) -> Result<Stream, Refusal> {
+    let (database, permit, attempt) = (&call.database, &call.permit, call.attempt.clone());
+    let found = baton.map(|baton| service.streams.take(baton, database, permit));
     let lost = match found.transpose()? {
         Some(Found::Waiting(mut stream)) => {
             stream.extent = permit.rights().access_level();
-            stream.session.renew(permit);
+            stream.session.inner.renew(permit);
             stream.session.begin_request(attempt);
             stream.may_have_committed = false;
             stream.commit_error = None;
@@ -136,13 +132,13 @@ async fn resume(
     service.streams.check_capacity()?;
     let opened = service
         .node
-        .open_for(permit, &database, ReadConsistency::Newest);
+        .open_for(permit, database, ReadConsistency::Newest);
     let mut session = RetryGuard::new(opened.await?, attempt);
     session.replays_transaction = is_replay && lost == Loss::Transaction;
     if lost == Loss::Transaction && !is_replay && first.is_some_and(baton::rolls_back) {
-        control(&mut session, "BEGIN").await?;
+        session.control("BEGIN").await?;
     }
-    let mut stream = Stream::new(database, session, &service.memory);
+    let mut stream = Stream::new(database.clone(), session, &service.memory);
     stream.extent = permit.rights().access_level();
     if is_replay
         && baton.is_some_and(|it| lost == Loss::Settings || it.starts_with(baton::HAS_SETTINGS))
@@ -153,43 +149,22 @@ async fn resume(
     Ok(stream)
 }
 
-async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
-    let (database, permit) = (call.database.clone(), call.permit.clone());
-    let attempt = call.attempt.clone();
-    let (is_socket, delivery) = (
-        call.headers.contains_key(retraction::HEADER),
-        call.delivery.clone(),
-    );
-    let concurrency = concurrency::of(&call.headers);
-    let has_durations = call.route == "/v3/pipeline";
-    let (pipeline, held) = read(service, call, parse::pipeline).await?;
+async fn pipeline(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let (pipeline, held) = read(service, &mut call, parse::pipeline).await?;
     // Storing SQL cannot be refused later, because the steps that use it have been validated by then.
     let mut stored = Footprint::new(&service.memory, Purpose::Prepared);
     stored.grow(validation::stored_bytes(&pipeline.requests))?;
-    let mut stream = resume(
-        service,
-        pipeline.baton.as_deref(),
-        pipeline.first(),
-        database,
-        &permit,
-        attempt,
-    )
-    .await?;
+    let mut stream = resume(service, &call, pipeline.baton.as_deref(), pipeline.first()).await?;
     stream.validator().pipeline(&pipeline.requests)?;
-    stream.has_durations = has_durations;
-    stream.set_concurrency(
-        concurrency,
-        pipeline.requests.iter().flat_map(Request::statements),
-    );
-    stream.is_socket = is_socket;
+    stream.has_durations = call.route == "/v3/pipeline";
+    let statements = pipeline.requests.iter().flat_map(Request::statements);
+    stream.set_options(&call.headers, statements);
     let streams = Arc::clone(&service.streams);
     let body = body::produce(&service.memory, move |mut out| async move {
         out.push(r#"{"results":["#);
         let (mut is_open, mut has_asked_state, mut is_lost) = (true, false, false);
         for (nth, request) in pipeline.requests.into_iter().enumerate() {
-            if nth > 0 {
-                out.push(",");
-            }
+            out.separate(nth);
             is_open = !matches!(request, Request::Close);
             // libSQL's Rust and Python clients close the stream with each commit, and would send the next statements in
             // autocommit mode while they report a transaction. They keep the baton only if `close` fails.
@@ -216,7 +191,7 @@ async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refus
                 .baton(stream.loss())
                 .map_err(|refusal| stream.abort(refusal))?;
             json::text(out.text(), &baton);
-            streams.keep(baton, stream, permit, delivery);
+            streams.keep(baton, stream, call.permit, call.delivery);
         } else {
             // Dropped before the client sees the response, so that the write lock is already free.
             let baton = is_lost.then(|| stream.baton(Loss::Transaction));
@@ -233,43 +208,18 @@ async fn pipeline(service: &Service, call: Call) -> Result<Response<Body>, Refus
     Ok(reply(StatusCode::OK, JSON, body.await?))
 }
 
-async fn cursor(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
-    let (database, permit) = (call.database.clone(), call.permit.clone());
-    let attempt = call.attempt.clone();
-    let (is_socket, delivery) = (
-        call.headers.contains_key(retraction::HEADER),
-        call.delivery.clone(),
-    );
-    let concurrency = concurrency::of(&call.headers);
-    let (cursor, held) = read(service, call, parse::cursor).await?;
+async fn cursor(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let (cursor, held) = read(service, &mut call, parse::cursor).await?;
     let first = cursor.batch.first();
-    let mut stream = resume(
-        service,
-        cursor.baton.as_deref(),
-        first,
-        database,
-        &permit,
-        attempt,
-    )
-    .await?;
+    let mut stream = resume(service, &call, cursor.baton.as_deref(), first).await?;
     stream.validator().batch(&cursor.batch)?;
-    stream.set_concurrency(
-        concurrency,
-        cursor
-            .batch
-            .steps
-            .iter()
-            .filter_map(|it| it.stmt.text.sql.as_deref()),
-    );
-    stream.is_socket = is_socket;
+    let statements = cursor.batch.texts().filter_map(|text| text.sql.as_deref());
+    stream.set_options(&call.headers, statements);
     let streams = Arc::clone(&service.streams);
     // A cursor sends the baton first, so the loss has to be predicted unless the response is short.
     let mut baton = stream.baton(stream.loss_after(&cursor.batch))?;
     let body = body::produce(&service.memory, move |mut out| async move {
-        json::number(
-            out.text(),
-            format_args!("{{\"baton\":\"{baton}\",\"base_url\":null}}\n"),
-        );
+        writeln!(out, r#"{{"baton":"{baton}","base_url":null}}"#);
         let written = batch::write_lines(&mut stream, &cursor.batch, &mut out).await;
         written.map_err(|refusal| stream.abort(refusal))?;
         drop(held);
@@ -281,56 +231,37 @@ async fn cursor(service: &Service, call: Call) -> Result<Response<Body>, Refusal
             baton = exact;
         }
         // The last lines are sent after this, so a client that has read them finds the stream.
-        streams.keep(baton, stream, permit, delivery);
+        streams.keep(baton, stream, call.permit, call.delivery);
         Ok(out)
     });
     Ok(reply(StatusCode::OK, "text/plain", body.await?))
 }
 
-/// Builds a version 1 response: one result, without a stream.
-async fn single_result<F>(
-    account: &Account,
-    write: impl FnOnce(Output) -> F,
-) -> Result<Response<Body>, Refusal>
-where
-    F: Future<Output = Result<Output, RequestError>> + Send + 'static,
-{
-    let body = body::produce(account, |mut out| {
+/// Version 1 responds with one result, and has no streams.
+async fn execute(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let (stmt, held) = read(service, &mut call, parse::single).await?;
+    let mut stream = resume(service, &call, None, None).await?;
+    let body = body::produce(&service.memory, move |mut out| async move {
         out.push(r#"{"result":"#);
-        let written = write(out);
-        async move {
-            let mut out = written.await?;
-            out.push("}");
-            Ok(out)
-        }
+        stream.execute(&stmt, &mut out).await?;
+        drop(held);
+        out.push("}");
+        Ok(out)
     });
     Ok(reply(StatusCode::OK, JSON, body.await?))
 }
 
-async fn execute(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
-    let (database, permit) = (call.database.clone(), call.permit.clone());
-    let attempt = call.attempt.clone();
-    let (stmt, held) = read(service, call, parse::single).await?;
-    let mut stream = resume(service, None, None, database, &permit, attempt).await?;
-    let written = single_result(&service.memory, move |mut out| async move {
-        stream.execute(&stmt, &mut out).await?;
-        drop(held);
-        Ok(out)
-    });
-    written.await
-}
-
-async fn run_batch(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
-    let (database, permit) = (call.database.clone(), call.permit.clone());
-    let attempt = call.attempt.clone();
-    let (cursor, held) = read(service, call, parse::cursor).await?;
-    let mut stream = resume(service, None, None, database, &permit, attempt).await?;
+async fn run_batch(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let (cursor, held) = read(service, &mut call, parse::cursor).await?;
+    let mut stream = resume(service, &call, None, None).await?;
     stream.validator().batch(&cursor.batch)?;
-    let written = single_result(&service.memory, move |mut out| async move {
+    let body = body::produce(&service.memory, move |mut out| async move {
+        out.push(r#"{"result":"#);
         let written = batch::write(&mut stream, &cursor.batch, &mut out).await;
         written.map_err(|error| stream.abort(error.into()))?;
         drop(held);
+        out.push("}");
         Ok(out)
     });
-    written.await
+    Ok(reply(StatusCode::OK, JSON, body.await?))
 }

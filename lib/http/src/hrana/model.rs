@@ -205,7 +205,11 @@ pub(crate) struct Batch {
 impl Batch {
     /// See [`Pipeline::first`].
     pub(super) fn first(&self) -> Option<&Text> {
-        self.steps.first().map(|step| &step.stmt.text)
+        self.texts().next()
+    }
+
+    pub(super) fn texts(&self) -> impl Iterator<Item = &Text> {
+        self.steps.iter().map(|step| &step.stmt.text)
     }
 }
 

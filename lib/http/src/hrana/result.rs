@@ -19,13 +19,7 @@ fn value(out: &mut String, value: &Value) {
                 format_args!(r#"{{"type":"integer","value":"{integer}"}}"#),
             );
         }
-        ValueRef::Boolean(truth) => {
-            let integer = u8::from(truth);
-            json::number(
-                out,
-                format_args!(r#"{{"type":"integer","value":"{integer}"}}"#),
-            );
-        }
+        ValueRef::Boolean(truth) => self::value(out, &Value::Integer(truth.into())),
         ValueRef::Float(float) => {
             out.push_str(r#"{"type":"float","value":"#);
             json::float(out, float);
@@ -67,9 +61,7 @@ async fn row(out: &mut Output, prefix: &str, values: &[Value]) -> Result<(), Fai
     out.push(prefix);
     out.push("[");
     for (nth, next) in values.iter().enumerate() {
-        if nth > 0 {
-            out.push(",");
-        }
+        out.separate(nth);
         match long(next) {
             Some((opening, long)) => {
                 out.push(opening);
@@ -138,18 +130,13 @@ impl<'o> ResultWriter<'o> {
     }
 
     fn open(&mut self, of: &[Column]) {
-        let out = self.out.text();
+        let out = &mut *self.out;
         match self.layout {
-            Layout::Whole => out.push_str(r#"{"cols":"#),
-            Layout::Lines { step } => {
-                json::number(
-                    out,
-                    format_args!(r#"{{"type":"step_begin","step":{step},"cols":"#),
-                );
-            }
+            Layout::Whole => out.push(r#"{"cols":"#),
+            Layout::Lines { step } => write!(out, r#"{{"type":"step_begin","step":{step},"cols":"#),
         }
-        columns(out, of);
-        out.push_str(match self.layout {
+        columns(out.text(), of);
+        out.push(match self.layout {
             Layout::Whole => r#","rows":["#,
             Layout::Lines { .. } => "}\n",
         });
@@ -181,18 +168,12 @@ impl<'o> ResultWriter<'o> {
             Layout::Whole => ("]", ""),
             Layout::Lines { .. } => (r#"{"type":"step_end""#, "\n"),
         };
-        let (changes, rowid) = (done.changes, done.last_rowid);
         self.out.push(before);
-        json::number(
-            self.out.text(),
-            format_args!(r#","affected_row_count":{changes},"last_insert_rowid":"{rowid}""#),
-        );
+        write!(self.out, r#","affected_row_count":{}"#, done.changes);
+        write!(self.out, r#","last_insert_rowid":"{}""#, done.last_rowid);
         if let Some(took) = took {
             let (whole, micros) = (took.as_millis(), took.as_micros() % 1000);
-            json::number(
-                self.out.text(),
-                format_args!(r#","query_duration_ms":{whole}.{micros:03}"#),
-            );
+            write!(self.out, r#","query_duration_ms":{whole}.{micros:03}"#);
         }
         self.out.push("}");
         self.out.push(after);

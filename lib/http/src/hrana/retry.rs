@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use ferrolite_memory::Account;
 
 use super::baton::{self, Loss};
-use super::model::{Batch, Request, Text};
+use super::model::{Request, Text};
 use super::parse;
 use super::validation::MAX_STORED_SQL;
 use crate::execution::read_only::Effect;
@@ -22,7 +22,7 @@ pub(crate) fn only_reads(route: &str, body: &[u8], account: &Account) -> bool {
             None
         }),
         "/v1/batch" | "/v3/cursor" => parse::cursor(reader).map(|cursor| {
-            scan.batch(&cursor.batch);
+            cursor.batch.texts().for_each(|text| scan.text(text));
             cursor.baton
         }),
         _ => parse::pipeline(reader).map(|pipeline| {
@@ -54,7 +54,7 @@ impl EffectScan {
     fn request(&mut self, request: &Request) {
         match request {
             Request::Execute { stmt } => self.text(&stmt.text),
-            Request::Batch { batch } => self.batch(batch),
+            Request::Batch { batch } => batch.texts().for_each(|text| self.text(text)),
             Request::Sequence(text) => self.text(text),
             // Bounds the table. Counting a read as a write only prevents its retry.
             Request::StoreSql { .. } if self.stored.len() > 20 * MAX_STORED_SQL => {
@@ -68,12 +68,6 @@ impl EffectScan {
             | Request::CloseSql { .. }
             | Request::GetAutocommit
             | Request::Close => {}
-        }
-    }
-
-    fn batch(&mut self, batch: &Batch) {
-        for step in &batch.steps {
-            self.text(&step.stmt.text);
         }
     }
 

@@ -7,7 +7,7 @@ use ferrolite_memory::{Account, Purpose};
 use ferrolite_sql_text::transaction::Concurrency;
 use ferrolite_sql_text::{Parameters, statements};
 use ferrolite_wire::ErrorCode;
-use hyper::StatusCode;
+use hyper::HeaderMap;
 use tokio::time::Instant;
 
 use super::baton::{self, Loss};
@@ -18,7 +18,6 @@ use super::validation::{MAX_STORED_SQL, MAX_STORED_SQL_BYTES, Validator};
 use super::{batch, concurrency, retraction};
 use crate::access::AccessLevel;
 use crate::body::Output;
-use crate::execution::control;
 use crate::execution::cursor::StatementCursor;
 use crate::execution::discard_rows::DiscardRows;
 use crate::execution::named_parameters::Arguments;
@@ -27,14 +26,14 @@ use crate::execution::retry_guard::RetryGuard;
 use crate::execution::script_progress::{Observer, ScriptProgress};
 use crate::json;
 use crate::memory::Footprint;
-use crate::node::{ExecSummary, Failure, Rows, Session, Statement};
+use crate::node::{ExecSummary, Failure, Rows, Statement};
 use crate::refusal::Refusal;
 use crate::rqlite;
 
 /// See the [module](self).
-pub(crate) struct Stream<S> {
+pub(crate) struct Stream {
     pub(super) database: String,
-    pub(super) session: RetryGuard<S>,
+    pub(super) session: RetryGuard,
     /// The client's access level.
     pub(super) extent: AccessLevel,
     stored: HashMap<i64, Arc<str>>,
@@ -65,8 +64,8 @@ pub(crate) struct Stream<S> {
     pub(super) script: ScriptProgress,
 }
 
-impl<S: Session> Stream<S> {
-    pub(super) fn new(database: String, session: RetryGuard<S>, account: &Account) -> Self {
+impl Stream {
+    pub(super) fn new(database: String, session: RetryGuard, account: &Account) -> Self {
         Self {
             database,
             session,
@@ -103,13 +102,8 @@ impl<S: Session> Stream<S> {
 
     /// The state that the client would lose if the stream expired after `batch`.
     pub(super) fn loss_after(&self, batch: &Batch) -> Loss {
-        let by = |stmt: &Stmt| {
-            stmt.text
-                .sql
-                .as_deref()
-                .map_or(Loss::Transaction, Loss::predicted)
-        };
-        let steps = batch.steps.iter().map(|step| by(&step.stmt));
+        let by = |sql: Option<&str>| sql.map_or(Loss::Transaction, Loss::predicted);
+        let steps = batch.texts().map(|text| by(text.sql.as_deref()));
         steps.fold(self.loss(), Loss::max)
     }
 
@@ -134,19 +128,21 @@ impl<S: Session> Stream<S> {
         let message = format!(
             "the request failed after a write: whether it took effect is unknown ({cause})"
         );
-        Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, message).with_code("RESPONSE_ABORTED")
+        Refusal::internal(message).with_code("RESPONSE_ABORTED")
     }
 
     fn sql(&self, text: &Text) -> Result<Arc<str>, Refusal> {
         text.resolve(|sql| Arc::clone(&sql.0), |id| self.stored.get(&id).cloned())
     }
 
-    /// Applies the client's setting to a request. One that also commits holds the lock for no round trip, and stays as it is.
-    pub(super) fn set_concurrency<'a>(
+    /// Applies the headers of a request. One that also commits holds the lock for no round trip, and is not made concurrent.
+    pub(super) fn set_options<'a>(
         &mut self,
-        setting: Concurrency,
+        headers: &HeaderMap,
         mut request: impl Iterator<Item = &'a str>,
     ) {
+        self.is_socket = headers.contains_key(retraction::HEADER);
+        let setting = concurrency::of(headers);
         let commits = |sql| Effect::of_first(sql) == Effect::Commits;
         let is_off = setting == Concurrency::Off || request.any(commits);
         self.concurrency = if is_off { Concurrency::Off } else { setting };
@@ -170,13 +166,8 @@ impl<S: Session> Stream<S> {
             let message = "cannot combine positional and named arguments";
             return Err(StreamError::new("ARGS_BOTH_POSITIONAL_AND_NAMED", message).into());
         }
-        let statement = Statement {
-            parameters: arguments.exactly(&sql)?,
-            sql,
-            at: 0,
-            extent: self.extent,
-            alone: true,
-        };
+        let parameters = arguments.exactly(&sql)?;
+        let statement = Statement::single(sql, parameters, self.extent);
         self.run_any(statement, rows).await
     }
 
@@ -194,7 +185,7 @@ impl<S: Session> Stream<S> {
         // Clients report the error of this ROLLBACK instead of the commit's, which may be an unknown outcome.
         if std::mem::take(&mut self.has_failed_commit) && baton::rolls_back(text) {
             // If this fails, so does the ROLLBACK.
-            Box::pin(control(&mut self.session, "BEGIN")).await.ok();
+            Box::pin(self.session.control("BEGIN")).await.ok();
         }
         let was_in_transaction = self.session.in_transaction();
         if !was_in_transaction {
@@ -294,7 +285,7 @@ impl<S: Session> Stream<S> {
 
     async fn describe(&mut self, text: &Text, out: &mut String) -> Result<(), RequestError> {
         let sql = self.sql(text)?;
-        let described = match self.session.describe(&sql).await {
+        let described = match self.session.inner.describe(&sql).await {
             Err(failure) if self.is_undone(&failure) => {
                 return Err(self.undone(failure, &sql).into());
             }
@@ -346,7 +337,7 @@ impl<S: Session> Stream<S> {
             Request::GetAutocommit => "get_autocommit",
             Request::Close => "close",
         };
-        json::number(out.text(), format_args!(r#"{{"type":"{kind}""#));
+        write!(out, r#"{{"type":"{kind}""#);
         match request {
             Request::Execute { stmt } => {
                 out.push(r#","result":"#);
@@ -370,10 +361,7 @@ impl<S: Session> Stream<S> {
             }
             Request::GetAutocommit => {
                 let is_autocommit = !self.session.in_transaction();
-                json::number(
-                    out.text(),
-                    format_args!(r#","is_autocommit":{is_autocommit}"#),
-                );
+                write!(out, r#","is_autocommit":{is_autocommit}"#);
             }
             Request::Close => {}
         }

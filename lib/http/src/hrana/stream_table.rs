@@ -22,7 +22,6 @@ use super::stream::Stream;
 use crate::access::Rights;
 use crate::delivery::Delivery;
 use crate::erased::boxed;
-use crate::node::Session;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 
@@ -32,15 +31,15 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 const MAX_NOTIFIED: usize = 10_000;
 
 /// See the [module](self).
-pub(crate) struct StreamTable<S> {
+pub(crate) struct StreamTable {
     timeout: Duration,
     max_streams: usize,
-    waiting: Mutex<HashMap<String, Waiting<S>>>,
+    waiting: Mutex<HashMap<String, Waiting>>,
     notified: Mutex<VecDeque<String>>,
 }
 
-struct Waiting<S> {
-    stream: Stream<S>,
+struct Waiting {
+    stream: Stream,
     /// The permit of its last request.
     owner: Permit,
     /// The rights that its owner must keep.
@@ -50,14 +49,14 @@ struct Waiting<S> {
 }
 
 /// The result of looking up a baton.
-pub(super) enum Found<S> {
+pub(super) enum Found {
     /// The stream is still open.
-    Waiting(Box<Stream<S>>),
+    Waiting(Box<Stream>),
     /// The stream has expired, and this state was lost.
     Gone(Loss),
 }
 
-impl<S: Session> StreamTable<S> {
+impl StreamTable {
     pub(crate) fn new(timeout: Duration, max_streams: usize) -> Self {
         Self {
             timeout,
@@ -73,7 +72,7 @@ impl<S: Session> StreamTable<S> {
             return Ok(());
         }
         let message = "too many streams are open";
-        Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message).with_code("BLOCKED"))
+        Err(Refusal::unavailable(message).with_code("BLOCKED"))
     }
 
     /// Removes and returns the stream that a baton identifies, for the holder of `permit`.
@@ -82,10 +81,10 @@ impl<S: Session> StreamTable<S> {
         baton: &str,
         database: &str,
         permit: &Permit,
-    ) -> Result<Found<S>, Refusal> {
+    ) -> Result<Found, Refusal> {
         let loss = baton::loss(baton).ok_or_else(|| Refusal::bad_request("invalid baton"))?;
         let mut waiting = self.waiting.lock();
-        let is_foreign = |kept: &Waiting<S>| !kept.owner.has_sender_of(permit);
+        let is_foreign = |kept: &Waiting| !kept.owner.has_sender_of(permit);
         if waiting.get(baton).is_some_and(is_foreign) {
             // A client that has refreshed its signed token cannot be recognised, and continues in a new stream if that loses nothing.
             if permit.user().is_none() && loss <= Loss::Counts {
@@ -127,11 +126,11 @@ impl<S: Session> StreamTable<S> {
     pub(super) fn keep(
         self: &Arc<Self>,
         baton: String,
-        mut stream: Stream<S>,
+        mut stream: Stream,
         owner: Permit,
         delivery: Option<Arc<Delivery>>,
     ) {
-        stream.session.suspend();
+        stream.session.inner.suspend();
         let timeout = match baton::loss(&baton) {
             // The session of a replay lacks the state that its statements have left.
             _ if stream.session.attempt.is_replay() => return,
@@ -148,7 +147,7 @@ impl<S: Session> StreamTable<S> {
         };
         let permit = owner.clone();
         let delivery = delivery.filter(|_| stream.session.in_transaction());
-        let (is_socket, is_contended) = (stream.is_socket, stream.session.contention());
+        let (is_socket, is_contended) = (stream.is_socket, stream.session.inner.contention());
         let abandoned = async move {
             match delivery {
                 Some(delivery) => delivery.abandoned(|| is_socket || is_contended()).await,

@@ -54,8 +54,7 @@ impl Validator {
 
     pub(super) fn batch(&self, batch: &Batch) -> Result<(), Refusal> {
         batch.check()?;
-        let mut statements = batch.steps.iter().map(|step| &step.stmt);
-        statements.try_for_each(|stmt| self.sql(&stmt.text))
+        batch.texts().try_for_each(|text| self.sql(text))
     }
 
     fn sql(&self, text: &Text) -> Result<(), Refusal> {

@@ -53,7 +53,7 @@ impl Long<'_> {
             }
             Self::Bytes(bytes) => {
                 for (nth, piece) in bytes.chunks(PIECE_BYTES).enumerate() {
-                    out.push(if nth > 0 { "," } else { "" });
+                    out.separate(nth);
                     super::list(out.text(), piece, super::number);
                     out.flush_if_full().await?;
                 }

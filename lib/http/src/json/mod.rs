@@ -7,7 +7,6 @@ use std::fmt::Write;
 
 use base64::Engine;
 use base64::engine::GeneralPurpose;
-use hyper::StatusCode;
 
 pub(crate) use self::long::Long;
 pub(crate) use self::reader::{Error, Quoted, Reader, Token, real};
@@ -24,10 +23,9 @@ pub(crate) async fn parse_aside<T: Send + 'static>(
     if bytes <= INLINE_BYTES {
         return Ok(parse());
     }
-    tokio::task::spawn_blocking(parse).await.map_err(|error| {
-        let message = format!("cannot parse the request: {error}");
-        Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, message)
-    })
+    tokio::task::spawn_blocking(parse)
+        .await
+        .map_err(|error| Refusal::internal(format!("cannot parse the request: {error}")))
 }
 
 /// Writes a quoted and escaped string.

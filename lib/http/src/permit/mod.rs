@@ -78,11 +78,7 @@ impl Permit {
             rights,
             user,
             token,
-            caller: None,
-            connection: None,
-            authority: None,
-            extension: None,
-            is_provisional: false,
+            ..Self::default()
         }
     }
 
@@ -110,8 +106,15 @@ impl Permit {
         }
     }
 
-    pub(crate) fn caller(&self) -> Option<&Cow<'static, str>> {
-        self.caller.as_ref()
+    pub(crate) fn caller(&self) -> Option<&str> {
+        self.caller.as_deref()
+    }
+
+    pub(crate) fn with_rights(&self, rights: Rights) -> Self {
+        Self {
+            rights,
+            ..self.clone()
+        }
     }
 
     /// The same permit, which `authority` can revoke.

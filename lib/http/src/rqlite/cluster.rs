@@ -39,7 +39,7 @@ fn described(member: &Member) -> Value {
 }
 
 async fn members(service: &Service, parameters: &QueryString) -> Result<Vec<Member>, Refusal> {
-    let timeout = parameters.duration("timeout")?.unwrap_or(PROBE_TIMEOUT);
+    let timeout = parameters.timeout(PROBE_TIMEOUT)?;
     Ok(members::probe(&service.node, |_| true, timeout).await)
 }
 
@@ -98,10 +98,7 @@ pub(super) async fn step_down(service: &Service, call: Call) -> Result<Response<
     let to = (is_json && !body.is_empty())
         .then(|| named(&body))
         .transpose()?;
-    let timeout = call
-        .parameters
-        .duration("timeout")?
-        .unwrap_or(DEFAULT_TIMEOUT);
+    let timeout = call.parameters.timeout(DEFAULT_TIMEOUT)?;
     let moved = tokio::time::timeout(timeout, async {
         service.node.transfer(to).await?;
         if call.parameters.has("wait") {
@@ -112,12 +109,9 @@ pub(super) async fn step_down(service: &Service, call: Call) -> Result<Response<
         }
         Ok::<(), Refusal>(())
     });
-    moved.await.map_err(|_| {
-        Refusal::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "leadership transfer timed out",
-        )
-    })??;
+    moved
+        .await
+        .map_err(|_| Refusal::unavailable("leadership transfer timed out"))??;
     Ok(reply::empty(StatusCode::OK))
 }
 

@@ -1,16 +1,15 @@
 //! SQL dump of a database, read in one transaction. [`ferrolite_sql_text::dump`] determines the layout.
 
-use std::sync::Arc;
-
 use ferrolite_sql_text::dump::{self, Cell, Entry, Inserts, Step};
 use ferrolite_sql_text::literal;
 use ferrolite_wire::{ErrorCode, Value};
 
 use crate::access::AccessLevel;
 use crate::body::Output;
+use crate::erased::AnySession;
 use crate::execution::control;
 use crate::memory::Footprint;
-use crate::node::{Failure, ResultHeader, Rows, Session, Statement};
+use crate::node::{Failure, ResultHeader, Rows, Statement};
 
 /// How many times its size a row takes while it is converted to SQL, counting the spare capacity of buffers.
 const COPIES: usize = 6;
@@ -28,7 +27,7 @@ fn cell_bytes(value: &Value) -> usize {
 
 /// Dumps the whole database, or only `tables` and the objects that belong to them. Returns whether the schema has any entries.
 pub(super) async fn write(
-    session: &mut impl Session,
+    session: &mut AnySession,
     tables: Option<&[String]>,
     out: &mut Output,
 ) -> Result<bool, Failure> {
@@ -56,7 +55,7 @@ pub(super) async fn write(
 
 /// Writes an INSERT for every row.
 async fn write_rows(
-    session: &mut impl Session,
+    session: &mut AnySession,
     table: &str,
     rowid: Option<&str>,
     out: &mut Output,
@@ -80,14 +79,8 @@ async fn write_rows(
     run(session, &select, &mut writer).await
 }
 
-async fn run(session: &mut impl Session, sql: &str, rows: &mut impl Rows) -> Result<(), Failure> {
-    let statement = Statement {
-        sql: Arc::from(sql),
-        at: 0,
-        parameters: Vec::new(),
-        extent: AccessLevel::Reads,
-        alone: true,
-    };
+async fn run(session: &mut AnySession, sql: &str, rows: &mut impl Rows) -> Result<(), Failure> {
+    let statement = Statement::single(sql.into(), Vec::new(), AccessLevel::Reads);
     session.run(statement, rows).await.map(drop)
 }
 

@@ -63,9 +63,7 @@ impl Progress {
             false => self.written,
         };
         for nth in kept..total.max(kept + 1) {
-            if nth > 0 {
-                out.push(",");
-            }
+            out.separate(nth);
             out.push(result);
             out.flush_if_full().await?;
         }

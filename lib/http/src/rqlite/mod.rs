@@ -39,7 +39,7 @@ use self::foreign_keys::ForeignKeys;
 use self::request::Statements;
 use self::result::{Form, Kind};
 use self::run::RequestOptions;
-use crate::access::{AccessLevel, Rights};
+use crate::access::AccessLevel;
 use crate::body::{self, Body};
 use crate::execution::retry_guard::RetryGuard;
 use crate::json::{self, Long};
@@ -98,7 +98,7 @@ pub(crate) async fn follower_read(
     service: &Service,
     call: Call,
 ) -> Result<Response<Body>, Refusal> {
-    let mut options = RequestOptions::new(&call.parameters, Kind::Query, call.rights)?;
+    let mut options = RequestOptions::new(&call, Kind::Query)?;
     options.is_follower_read = true;
     run_statements(service, call, options).await
 }
@@ -108,7 +108,8 @@ pub(crate) fn only_reads(body: &BufferedBody, account: &Account) -> bool {
     Statements::parse(body, account).is_ok_and(|statements| !run::may_write(&statements))
 }
 
-async fn read_statements(service: &Service, call: Call) -> Result<Statements, Refusal> {
+async fn read_statements(service: &Service, call: &mut Call) -> Result<Statements, Refusal> {
+    let upload = call.upload.take();
     if call.method == Method::GET {
         let query = call.parameters.get("q").filter(|sql| !sql.is_empty());
         let query = query.ok_or_else(|| Refusal::bad_request("query parameter not set"))?;
@@ -117,7 +118,7 @@ async fn read_statements(service: &Service, call: Call) -> Result<Statements, Re
     let kind = call.headers.get(CONTENT_TYPE).map(|kind| kind.as_bytes());
     let is_text =
         kind.is_some_and(|kind| kind.starts_with(b"text/plain")) && call.route != "/db/request";
-    let body = service.read_body(call.upload).await?;
+    let body = service.read_body(upload).await?;
     if !is_text {
         let (bytes, account) = (body.bytes.len(), service.memory.clone());
         return json::parse_aside(bytes, move || Statements::parse(&body, &account)).await?;
@@ -128,7 +129,8 @@ async fn read_statements(service: &Service, call: Call) -> Result<Statements, Re
 }
 
 impl RequestOptions {
-    fn new(parameters: &QueryString, kind: Kind, rights: Rights) -> Result<Self, Refusal> {
+    fn new(call: &Call, kind: Kind) -> Result<Self, Refusal> {
+        let parameters = &call.parameters;
         Ok(Self {
             form: Form {
                 kind,
@@ -137,16 +139,16 @@ impl RequestOptions {
                 qualify_columns: parameters.has("qualify_columns") && kind != Kind::Execute,
             },
             transaction: parameters.has("transaction"),
-            is_queued: false,
+            is_queued: queue::is_forwarded_batch(call),
             is_follower_read: false,
-            foreign_keys: ForeignKeys::ON,
+            foreign_keys: ForeignKeys::of(&call.headers),
             timings: parameters.has("timings"),
             statement_timeout: parameters
                 .duration("db_timeout")?
                 .filter(|limit| !limit.is_zero()),
             extent: match kind {
                 Kind::Query => AccessLevel::Reads,
-                Kind::Execute | Kind::Request => rights.access_level(),
+                Kind::Execute | Kind::Request => call.rights.access_level(),
             },
         })
     }
@@ -172,31 +174,26 @@ fn reads(parameters: &QueryString, is_follower_read: bool) -> Result<ReadConsist
 }
 
 async fn statements(service: &Service, call: Call, kind: Kind) -> Result<Response<Body>, Refusal> {
-    let options = RequestOptions::new(&call.parameters, kind, call.rights)?;
+    let options = RequestOptions::new(&call, kind)?;
     run_statements(service, call, options).await
 }
 
 async fn run_statements(
     service: &Service,
-    call: Call,
-    mut options: RequestOptions,
+    mut call: Call,
+    options: RequestOptions,
 ) -> Result<Response<Body>, Refusal> {
-    options.is_queued = queue::is_forwarded_batch(&call);
-    options.foreign_keys = ForeignKeys::of(&call.headers);
     let reads = if options.form.kind == Kind::Query {
         reads(&call.parameters, options.is_follower_read)?
     } else {
         ReadConsistency::Newest
     };
-    let node = call
-        .parameters
-        .has("raft_index")
-        .then(|| Arc::clone(&service.node));
-    let (database, permit) = (call.database.clone(), call.permit.clone());
-    let attempt = call.attempt.clone();
-    let statements = read_statements(service, call).await?;
+    let wants_index = call.parameters.has("raft_index");
+    let node = wants_index.then(|| Arc::clone(&service.node));
+    let statements = read_statements(service, &mut call).await?;
+    let (database, permit) = (call.database, call.permit);
     let session = service.node.open_for(&permit, &database, reads).await?;
-    let mut session = RetryGuard::new(session, attempt);
+    let mut session = RetryGuard::new(session, call.attempt);
     let left_off =
         foreign_keys::are_left_off(&statements, options.wrapping(), options.foreign_keys);
     let counts = Arc::clone(&service.change_counts);
@@ -223,12 +220,12 @@ async fn run_statements(
 }
 
 /// Handles `/db/sql`. Statements are returned unchanged: each runs only once, so none needs rewriting.
-async fn rewritten(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
-    let statements = read_statements(service, call).await?;
+async fn rewritten(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let statements = read_statements(service, &mut call).await?;
     let body = body::produce(&service.memory, move |mut out| async move {
         out.push(r#"{"results":["#);
         for (nth, sql_request) in statements.iter().enumerate() {
-            out.push(if nth > 0 { "," } else { "" });
+            out.separate(nth);
             out.push(r#"{"original":"#);
             Long::Text(sql_request.sql).write(&mut out).await?;
             out.push(r#","rewritten":"#);

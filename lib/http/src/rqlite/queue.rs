@@ -31,7 +31,6 @@ use crate::body::{self, Body, CHUNK_BYTES};
 use crate::erased::{DynNode, boxed};
 use crate::execution::retry_guard::{Attempt, RetryGuard};
 use crate::forward::{FORWARDED, Forwarder};
-use crate::json;
 use crate::memory::Footprint;
 use crate::node::{Chunks, Leader, ReadConsistency};
 use crate::permit::Permit;
@@ -182,21 +181,15 @@ impl Queue {
         memory.admit(size_of::<Item>() + authorization_bytes + statements.json_bytes())?;
         memory.settle(0);
         let slot = self.items.reserve().await;
-        let slot =
-            slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "queue closed"))?;
+        let slot = slot.map_err(|_| Refusal::unavailable("queue closed"))?;
         // Holding the lock keeps the queue in sequence number order.
         let mut tail = self.tail.lock();
         if tail.is_closed {
             return Err(Refusal::shutting_down());
         }
         if let Some(start) = tail.start.take() {
-            let (node, forwarder) = (Arc::clone(&service.node), Arc::clone(&service.forwarder));
-            tokio::spawn(boxed(write_all(
-                start,
-                node,
-                forwarder,
-                service.memory.clone(),
-            )));
+            let (forwarder, account) = (Arc::clone(&service.forwarder), service.memory.clone());
+            tokio::spawn(boxed(write_all(start, forwarder, account)));
         }
         tail.number += 1;
         slot.send(Item {
@@ -211,11 +204,8 @@ impl Queue {
     }
 }
 
-pub(super) async fn enqueue(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
-    let timeout = call
-        .parameters
-        .duration("timeout")?
-        .unwrap_or(DEFAULT_TIMEOUT);
+pub(super) async fn enqueue(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let timeout = call.parameters.timeout(DEFAULT_TIMEOUT)?;
     let wait = call.parameters.has("wait");
     if !call.parameters.has("noleader") {
         let known = service.node.leader(|leader| leader != Leader::Unknown);
@@ -229,8 +219,7 @@ pub(super) async fn enqueue(service: &Service, call: Call) -> Result<Response<Bo
         foreign_keys: ForeignKeys::of(&call.headers),
         transaction: call.parameters.has("transaction"),
     };
-    let permit = call.permit.clone();
-    let mut statements = match read_statements(service, call).await {
+    let mut statements = match read_statements(service, &mut call).await {
         // An empty request with `wait` waits for the earlier requests.
         Err(refusal) if wait && refusal.message == request::NO_STATEMENTS => Statements::default(),
         statements => statements?,
@@ -263,7 +252,7 @@ pub(super) async fn enqueue(service: &Service, call: Call) -> Result<Response<Bo
         let written = tokio::time::timeout(timeout, service.queue.reach(number)).await;
         written.map_err(|_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "queue wait timeout"))?;
         // The queue also moves past writes that it has discarded.
-        permit.check(Rights::WRITE).await?;
+        call.permit.check(Rights::WRITE).await?;
     }
     let failure = failure.try_recv().ok().filter(|_| wait);
     let body = body::produce(&service.memory, move |mut out| async move {
@@ -272,7 +261,7 @@ pub(super) async fn enqueue(service: &Service, call: Call) -> Result<Response<Bo
             Some(Failed::Whole(error)) => failure::respond(results, &error, true, &mut out).await?,
             Some(Failed::Results(json)) if json.len() <= CHUNK_BYTES => {
                 let json = String::from_utf8_lossy(&json);
-                json::number(out.text(), format_args!(r#"{{"results":[{json}]"#));
+                write!(out, r#"{{"results":[{json}]"#);
             }
             Some(Failed::Results(json)) => {
                 out.take(r#"{"results":["#.into()).await?;
@@ -280,7 +269,7 @@ pub(super) async fn enqueue(service: &Service, call: Call) -> Result<Response<Bo
                 out.push("]");
             }
         }
-        json::number(out.text(), format_args!(r#","sequence_number":{number}}}"#));
+        write!(out, r#","sequence_number":{number}}}"#);
         Ok(out)
     });
     let mut response = reply(StatusCode::OK, reply::JSON, body.await?);
@@ -331,12 +320,7 @@ pub(super) fn is_forwarded_batch(call: &Call) -> bool {
 }
 
 /// Writes batches until the queue is dropped.
-async fn write_all(
-    mut start: Start,
-    node: Arc<dyn DynNode>,
-    forwarder: Arc<Forwarder>,
-    account: Account,
-) {
+async fn write_all(mut start: Start, forwarder: Arc<Forwarder>, account: Account) {
     let mut ahead = None;
     while let Some(first) = next(&mut ahead, &mut start.items).await {
         let (origin, mut statements) = (first.origin, first.statements);
@@ -369,11 +353,10 @@ async fn write_all(
         }
         let (mut may_have_run, mut memory_retries) = (false, 0..MEMORY_RETRIES);
         let written = loop {
-            let refusal =
-                match write_permitted(&node, &forwarder, &origin, &statements, &account).await {
-                    Ok(written) => break written,
-                    Err(refusal) => refusal,
-                };
+            let refusal = match write_permitted(&forwarder, &origin, &statements, &account).await {
+                Ok(written) => break written,
+                Err(refusal) => refusal,
+            };
             let reason = refusal.message.as_str();
             may_have_run |= refusal.is_lost() || reason.contains("leadership lost");
             let is_hopeless =
@@ -403,20 +386,18 @@ async fn next(ahead: &mut Option<Item>, items: &mut mpsc::Receiver<Item>) -> Opt
 
 /// Writes a batch, unless its sender has lost write access since it was queued.
 async fn write_permitted(
-    node: &Arc<dyn DynNode>,
     forwarder: &Forwarder,
     origin: &Origin,
     statements: &Statements,
     account: &Account,
 ) -> Result<Outcome, Refusal> {
     origin.permit.check(Rights::WRITE).await?;
-    let writing = pin!(write(node, forwarder, origin, statements, account));
+    let writing = pin!(write(forwarder, origin, statements, account));
     origin.permit.during(Rights::WRITE, writing).await
 }
 
 /// Writes a batch on the leader. Errors of individual statements do not fail it.
 async fn write(
-    node: &Arc<dyn DynNode>,
     forwarder: &Forwarder,
     origin: &Origin,
     statements: &Statements,
@@ -425,6 +406,7 @@ async fn write(
     if statements.iter().next().is_none() {
         return Ok(Outcome::default());
     }
+    let node = &forwarder.node;
     let response = match node.leader(|leader| leader != Leader::Unknown).await {
         Leader::Here => write_here(&**node, origin, statements.clone(), account).await?,
         Leader::At(leader) => {
@@ -437,7 +419,7 @@ async fn write(
             origin.foreign_keys.add_to(&mut headers);
             let body = statements.to_json();
             forwarder
-                .post(node, leader, &path, headers, &origin.permit, body.into())
+                .post(leader, &path, headers, &origin.permit, body.into())
                 .await?
         }
         Leader::Unknown => return Err(Refusal::no_leader()),
@@ -451,9 +433,9 @@ async fn write(
     let is_transient = || !permanent.iter().any(|text| error.contains(text));
     Err(match written.is_transient.unwrap_or_else(is_transient) {
         true if error.starts_with("out of memory") => {
-            Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error).with_code(ErrorCode::NOMEM.name())
+            Refusal::unavailable(error).with_code(ErrorCode::NOMEM.name())
         }
-        true => Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error),
+        true => Refusal::unavailable(error),
         false => Refusal::bad_request(error),
     })
 }

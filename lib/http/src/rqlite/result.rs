@@ -116,9 +116,7 @@ impl<'o> ResultWriter<'o> {
             let (Some(column), Some(value)) = (self.columns.get(at), values.get(at)) else {
                 break;
             };
-            if nth > 0 {
-                out.push(",");
-            }
+            out.separate(nth);
             if form.associative {
                 json::text(out.text(), &column.name);
                 out.push(":");

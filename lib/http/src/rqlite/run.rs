@@ -22,13 +22,12 @@ use super::sql;
 use super::state::{self, State, Wrapping};
 use crate::access::AccessLevel;
 use crate::body::Output;
-use crate::execution::control;
 use crate::execution::cursor::StatementCursor;
 use crate::execution::read_only::Effect;
 use crate::execution::retry_guard::RetryGuard;
 use crate::execution::script_progress::{Observer, ScriptProgress};
 use crate::json;
-use crate::node::{ExecSummary, Failure, Rows, Session, Statement};
+use crate::node::{ExecSummary, Failure, Rows, Statement};
 use crate::refusal::Refusal;
 
 pub(super) const TRANSACTION_ENDED: &str = "a statement ended the request's transaction";
@@ -107,7 +106,7 @@ impl RequestOptions {
 
 /// Runs the statements and writes the response, except for its closing brace.
 pub(super) async fn answer(
-    session: &mut RetryGuard<impl Session>,
+    session: &mut RetryGuard,
     statements: &Statements,
     options: &RequestOptions,
     count: &mut ChangeCount,
@@ -116,8 +115,16 @@ pub(super) async fn answer(
     let begun = Instant::now();
     out.push(r#"{"results":["#);
     let start = out.position();
-    let mut progress = Progress::new(out);
-    let ran = perform(session, statements, options, count, &mut progress, out).await;
+    let mut run = Run {
+        progress: Progress::new(out),
+        session,
+        statements,
+        options,
+        count,
+        out,
+    };
+    let ran = run.perform().await;
+    let progress = run.progress;
     let failure = match ran {
         Ok(()) if !session.in_transaction() => None,
         Ok(()) if progress.shows_error() => (!options.is_queued).then(state::left_open),
@@ -132,10 +139,7 @@ pub(super) async fn answer(
                 return Err(Refusal::undone(&failure));
             }
             if options.has_lost_snapshot(&failure) && out.rewind(start) {
-                return Err(Refusal::new(
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    failure.message,
-                ));
+                return Err(Refusal::unavailable(failure.message));
             }
             // As in rqlite, a stale read has no results.
             if failure.code != ErrorCode::BUSY_TOO_STALE || !out.rewind(start) {
@@ -174,160 +178,144 @@ pub(super) fn may_write(statements: &Statements) -> bool {
         .any(|sql| Effect::of_all(sql) == Effect::Writes)
 }
 
-/// Runs the statements. An error fails the whole request.
-async fn perform(
-    session: &mut impl Session,
-    statements: &Statements,
-    options: &RequestOptions,
-    count: &mut ChangeCount,
-    progress: &mut Progress,
-    out: &mut Output,
-) -> Result<(), Failure> {
-    if statements.distinct_sql().any(sql::is_disallowed) {
-        return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
-    }
-    let writes = options.extent > AccessLevel::Reads && may_write(statements);
-    if writes {
-        session.prepare_to_write().await?;
-    }
-    let state = match State::after(options.foreign_keys, statements, options.wrapping()) {
-        // Queues of older nodes do not check what they accept.
-        Err(_) if options.is_queued => {
-            return run_each(session, statements, options, count, progress, out)
-                .await
-                .map(drop);
+/// A request while its statements run.
+struct Run<'r> {
+    session: &'r mut RetryGuard,
+    statements: &'r Statements,
+    options: &'r RequestOptions,
+    count: &'r mut ChangeCount,
+    progress: Progress,
+    out: &'r mut Output,
+}
+
+impl Run<'_> {
+    /// Runs the statements. An error fails the whole request.
+    async fn perform(&mut self) -> Result<(), Failure> {
+        let (statements, options) = (self.statements, self.options);
+        if statements.distinct_sql().any(sql::is_disallowed) {
+            return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
         }
-        state => state?,
-    };
-    // Inside the transaction of the request, the client's own PRAGMA has no effect.
-    let is_wrapped = options.transaction && !statements.distinct_sql().all(sql::is_pragma);
-    let are_off = state.wraps_without_foreign_keys() || options.foreign_keys.are_off && !is_wrapped;
-    // A session cannot be reused after a PRAGMA, so plain queries do without it.
-    if are_off && (writes || foreign_keys::are_named(statements)) {
-        control(session, "PRAGMA foreign_keys = OFF").await?;
-    }
-    if let Some(limit) = options.statement_timeout
-        && options.form.kind != Kind::Query
-    {
-        // The timeout includes the wait for the write lock, which an interrupt does not end.
-        session.set_busy_timeout(limit).await?;
-    }
-    let start = out.position();
-    let is_batch = options.form.kind == Kind::Execute && statements.len() > 1 && !state.is_stateful;
-    if !options.transaction && is_batch && statements.distinct_sql().all(sql::is_write) {
-        let before = (*count, *progress);
-        match run_in_transaction(session, statements, options, count, progress, out).await {
-            // After a timeout on the write lock, running them separately would wait that long for each statement.
-            Err(failure) if !is_fatal(&failure) && !failure.code.is_busy() && out.rewind(start) => {
-                (*count, *progress) = before;
-                if session.in_transaction() {
-                    control(session, "ROLLBACK").await?;
+        let writes = options.extent > AccessLevel::Reads && may_write(statements);
+        if writes {
+            self.session.inner.prepare_to_write().await?;
+        }
+        let state = match State::after(options.foreign_keys, statements, options.wrapping()) {
+            // Queues of older nodes do not check what they accept.
+            Err(_) if options.is_queued => return self.run_each().await.map(drop),
+            state => state?,
+        };
+        // Inside the transaction of the request, the client's own PRAGMA has no effect.
+        let is_wrapped = options.transaction && !statements.distinct_sql().all(sql::is_pragma);
+        let are_off =
+            state.wraps_without_foreign_keys() || options.foreign_keys.are_off && !is_wrapped;
+        // A session cannot be reused after a PRAGMA, so plain queries do without it.
+        if are_off && (writes || foreign_keys::are_named(statements)) {
+            self.session.control("PRAGMA foreign_keys = OFF").await?;
+        }
+        if let Some(limit) = options.statement_timeout
+            && options.form.kind != Kind::Query
+        {
+            // The timeout includes the wait for the write lock, which an interrupt does not end.
+            self.session.inner.set_busy_timeout(limit).await?;
+        }
+        let start = self.out.position();
+        let is_batch =
+            options.form.kind == Kind::Execute && statements.len() > 1 && !state.is_stateful;
+        if !options.transaction && is_batch && statements.distinct_sql().all(sql::is_write) {
+            let before = (*self.count, self.progress);
+            match self.run_in_transaction().await {
+                // After a timeout on the write lock, running them separately would wait that long for each statement.
+                Err(failure)
+                    if !is_fatal(&failure) && !failure.code.is_busy() && self.out.rewind(start) =>
+                {
+                    (*self.count, self.progress) = before;
+                    if self.session.in_transaction() {
+                        self.session.control("ROLLBACK").await?;
+                    }
                 }
+                ran => return ran,
             }
-            ran => return ran,
         }
+        if options.transaction {
+            return self.run_in_transaction().await;
+        }
+        self.run_each().await.map(drop)
     }
-    if options.transaction {
-        return run_in_transaction(session, statements, options, count, progress, out).await;
-    }
-    run_each(session, statements, options, count, progress, out)
-        .await
-        .map(drop)
-}
 
-/// Runs the statements in one transaction.
-async fn run_in_transaction(
-    session: &mut impl Session,
-    statements: &Statements,
-    options: &RequestOptions,
-    count: &mut ChangeCount,
-    progress: &mut Progress,
-    out: &mut Output,
-) -> Result<(), Failure> {
-    let begin = if options.form.kind == Kind::Query {
-        "BEGIN"
-    } else {
-        "BEGIN IMMEDIATE"
-    };
-    control(session, begin).await?;
-    let is_complete = run_each(session, statements, options, count, progress, out).await?;
-    if !session.in_transaction() {
-        if options.transaction && progress.shows_error() {
-            // The failed statement has rolled back, and its result has the reason.
-            return Ok(());
+    /// Runs the statements in one transaction.
+    async fn run_in_transaction(&mut self) -> Result<(), Failure> {
+        let begin = match self.options.form.kind {
+            Kind::Query => "BEGIN",
+            Kind::Execute | Kind::Request => "BEGIN IMMEDIATE",
+        };
+        self.session.control(begin).await?;
+        let is_complete = self.run_each().await?;
+        if !self.session.in_transaction() {
+            if self.options.transaction && self.progress.shows_error() {
+                // The failed statement has rolled back, and its result has the reason.
+                return Ok(());
+            }
+            return Err(Failure::new(ErrorCode::ABORT, TRANSACTION_ENDED));
         }
-        return Err(Failure::new(ErrorCode::ABORT, TRANSACTION_ENDED));
+        let end = if is_complete { "COMMIT" } else { "ROLLBACK" };
+        self.session.control(end).await
     }
-    let end = if is_complete { "COMMIT" } else { "ROLLBACK" };
-    control(session, end).await
-}
 
-/// Runs the statements in order, and returns whether all ran. With `transaction`, it stops at the first failure. It also
-/// stops when a transaction around the statements has ended, because later ones would be committed.
-async fn run_each(
-    session: &mut impl Session,
-    statements: &Statements,
-    options: &RequestOptions,
-    count: &mut ChangeCount,
-    progress: &mut Progress,
-    out: &mut Output,
-) -> Result<bool, Failure> {
-    let is_wrapped = session.in_transaction();
-    for (nth, sql_request) in statements.nonempty().enumerate() {
-        if nth > 0 {
-            out.push(",");
-        }
-        let has_succeeded = run_one(session, sql_request, options, count, out).await;
-        progress.record(has_succeeded == Ok(true));
-        // Earlier statements may have taken effect, so the request cannot count as undone.
-        let has_succeeded = has_succeeded.map_err(|failure| {
-            if nth > 0 && !is_wrapped && options.extent > AccessLevel::Reads {
-                after_others(failure)
+    /// Runs the statements in order, and returns whether all ran. With `transaction`, it stops at the first failure. It also
+    /// stops when a transaction around the statements has ended, because later ones would be committed.
+    async fn run_each(&mut self) -> Result<bool, Failure> {
+        let options = self.options;
+        let is_wrapped = self.session.in_transaction();
+        for (nth, sql_request) in self.statements.nonempty().enumerate() {
+            self.out.separate(nth);
+            let has_succeeded = self.run_one(sql_request).await;
+            self.progress.record(has_succeeded == Ok(true));
+            // Earlier statements may have taken effect, so the request cannot count as undone.
+            let has_succeeded = has_succeeded.map_err(|failure| {
+                if nth > 0 && !is_wrapped && options.extent > AccessLevel::Reads {
+                    after_others(failure)
+                } else {
+                    failure
+                }
+            })?;
+            if !has_succeeded && options.transaction || is_wrapped && !self.session.in_transaction()
+            {
+                return Ok(false);
+            }
+            if self.session.in_transaction() {
+                // Uncommitted results are held back.
+                self.out.hold().await?;
             } else {
-                failure
+                self.progress.settle(self.out);
+                self.out.flush_if_full().await?;
             }
-        })?;
-        if !has_succeeded && options.transaction || is_wrapped && !session.in_transaction() {
-            return Ok(false);
         }
-        if session.in_transaction() {
-            // Uncommitted results are held back.
-            out.hold().await?;
-        } else {
-            progress.settle(out);
-            out.flush_if_full().await?;
-        }
+        Ok(true)
     }
-    Ok(true)
-}
 
-/// Runs one SQL string and writes its result. Returns whether it succeeded.
-async fn run_one(
-    session: &mut impl Session,
-    sql_request: SqlRequest<'_>,
-    options: &RequestOptions,
-    count: &mut ChangeCount,
-    out: &mut Output,
-) -> Result<bool, Failure> {
-    let begun = Instant::now();
-    let mut answer = ResultWriter::new(out, options.form);
-    let ran = run_sql(session, sql_request, options, count, &mut answer).await;
-    let took = options.timings.then(|| begun.elapsed());
-    let outcome = ran.as_ref().copied();
-    answer.finish(
-        outcome.map_err(|failure| rqlite_message(failure, options.form.kind)),
-        took,
-    );
-    match ran {
-        Err(failure) if is_fatal(&failure) || options.needs_leader(&failure) => Err(failure),
-        Err(failure) if options.has_lost_snapshot(&failure) => Err(failure),
-        ran => Ok(ran.is_ok()),
+    /// Runs one SQL string and writes its result. Returns whether it succeeded.
+    async fn run_one(&mut self, sql_request: SqlRequest<'_>) -> Result<bool, Failure> {
+        let options = self.options;
+        let begun = Instant::now();
+        let mut answer = ResultWriter::new(self.out, options.form);
+        let ran = run_sql(self.session, sql_request, options, self.count, &mut answer).await;
+        let took = options.timings.then(|| begun.elapsed());
+        let outcome = ran.as_ref().copied();
+        answer.finish(
+            outcome.map_err(|failure| rqlite_message(failure, options.form.kind)),
+            took,
+        );
+        match ran {
+            Err(failure) if is_fatal(&failure) || options.needs_leader(&failure) => Err(failure),
+            Err(failure) if options.has_lost_snapshot(&failure) => Err(failure),
+            ran => Ok(ran.is_ok()),
+        }
     }
 }
 
 /// Runs every statement in an SQL string. Each consumes as many parameters as it has and leaves the rest to the next.
 async fn run_sql(
-    session: &mut impl Session,
+    session: &mut RetryGuard,
     sql_request: SqlRequest<'_>,
     options: &RequestOptions,
     count: &mut ChangeCount,
@@ -375,7 +363,7 @@ async fn run_sql(
 /// Runs a queued statement. It has been acknowledged, so it waits for the write lock without a limit, and for
 /// memory for a while.
 async fn run_queued(
-    session: &mut impl Session,
+    session: &mut RetryGuard,
     statement: Statement,
     rows: &mut impl Rows,
 ) -> Result<ExecSummary, Failure> {
@@ -399,12 +387,12 @@ async fn run_queued(
 
 /// Runs a statement and interrupts it at the statement timeout.
 async fn run_with_timeout(
-    session: &mut impl Session,
+    session: &mut RetryGuard,
     statement: Statement,
     rows: &mut impl Rows,
     options: &RequestOptions,
 ) -> Result<ExecSummary, Failure> {
-    let interrupt = session.interrupter();
+    let interrupt = session.inner.interrupter();
     let mut running = pin!(session.run(statement, rows));
     let Some(limit) = options.statement_timeout else {
         return running.await;

@@ -3,8 +3,6 @@
 //! The script runs in one transaction. Most dumps contain their own; otherwise an implicit one is opened, in which
 //! the transactions that the script begins later become savepoints.
 
-use std::sync::Arc;
-
 use ferrolite_sql_text::dump::Loader;
 use ferrolite_sql_text::lexer::{LexemeKind, Scanner, tokens};
 use ferrolite_sql_text::{Splitter, TransactionEffect, classify};
@@ -17,12 +15,13 @@ use super::sql;
 use super::state::{self, State};
 use crate::access::AccessLevel;
 use crate::body_budget::Reservation;
+use crate::erased::AnySession;
 use crate::execution::control;
 use crate::execution::discard_rows::DiscardRows;
 use crate::execution::named_parameters::Arguments;
 use crate::execution::script_progress::{Observer, ScriptProgress};
 use crate::memory::{Footprint, OUT_OF_MEMORY};
-use crate::node::{ExecSummary, Failure, Session, Statement};
+use crate::node::{ExecSummary, Failure, Statement};
 use crate::refusal::Refusal;
 use crate::upload::Upload;
 
@@ -45,8 +44,8 @@ enum Transaction {
 }
 
 /// See the [module](self).
-pub(super) struct Script<S> {
-    session: S,
+pub(super) struct Script {
+    session: AnySession,
     extent: AccessLevel,
     transaction: Transaction,
     state: State,
@@ -61,9 +60,9 @@ pub(super) struct Script<S> {
     progress: ScriptProgress,
 }
 
-impl<S: Session> Script<S> {
+impl Script {
     /// Creates a script whose statements run at the access level `extent`.
-    pub(super) fn new(session: S, extent: AccessLevel, foreign_keys: ForeignKeys) -> Self {
+    pub(super) fn new(session: AnySession, extent: AccessLevel, foreign_keys: ForeignKeys) -> Self {
         Self {
             session,
             extent,
@@ -260,13 +259,8 @@ impl<S: Session> Script<S> {
         // A script has no arguments, so its first parameter decides. Listing all of them could take much memory.
         let first = Scanner::new(text).find(|it| it.kind == LexemeKind::Parameter);
         let checked = first.and_then(|it| text.get(..it.end()));
-        let statement = Statement {
-            sql: Arc::from(text),
-            at: 0,
-            parameters: Arguments::default().exactly(checked.unwrap_or_default())?,
-            extent: self.extent,
-            alone: true,
-        };
+        let parameters = Arguments::default().exactly(checked.unwrap_or_default())?;
+        let statement = Statement::single(text.into(), parameters, self.extent);
         let mut rows = DiscardRows;
         let mut rows = Observer::new(&mut rows);
         let mut done = self.session.run(statement, &mut rows).await?;

@@ -15,8 +15,9 @@ use super::{AuthorizedRequest, Service};
 use crate::body::Body;
 use crate::execution::retry_guard::RESENT;
 use crate::forward::tickets::{RESOLVE, TICKET, Ticketing};
-use crate::forward::{self, FORWARDED, Losses, Sender, UNDONE};
+use crate::forward::{self, FORWARDED, Losses, UNDONE};
 use crate::node::Leader;
+use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::upload::{BufferedBody, Upload};
 
@@ -30,7 +31,7 @@ impl Service {
         &self,
         answer: Result<Response<Body>, Refusal>,
         head: request::Parts,
-        sender: &Sender,
+        sender: &Permit,
         reconnects: bool,
     ) -> Result<Response<Body>, Refusal> {
         let is_foreign = match &answer {
@@ -42,9 +43,7 @@ impl Service {
         match self.node.leader(|_| true).await {
             Leader::At(leader) if !head.headers.contains_key(FORWARDED) => {
                 let request = Request::from_parts(head, Body::Whole(Bytes::new()));
-                self.forwarder
-                    .forward(&self.node, leader, sender, request)
-                    .await
+                self.forwarder.forward(leader, sender, request).await
             }
             Leader::At(_) | Leader::Unknown if reconnects && !is_foreign => {
                 Err(Refusal::no_leader())
@@ -127,15 +126,8 @@ impl Service {
             if let Ticketing::Issued(ticket) = ticketing
                 && outcomes::is_unknown(&mut answer)
             {
-                match Box::pin(self.resolve(
-                    authorized,
-                    &head,
-                    &body,
-                    ticket,
-                    Instant::now() + leader_timeout,
-                ))
-                .await
-                {
+                let until = Instant::now() + leader_timeout;
+                match Box::pin(self.resolve(authorized, &head, &body, ticket, until)).await {
                     Resolved::Committed(response) => return Ok(response),
                     // An earlier attempt may have had a query that writes.
                     Resolved::NotCommitted if !head.headers.contains_key(RESENT) => {
@@ -177,18 +169,11 @@ impl Service {
                 .answer_or_resolve(authorized.call(head, Upload::whole(body.clone())))
                 .await;
         };
+        let link = self.forwarder.connect(leader).await?;
+        ticketing.apply(link.horizon, &mut head.headers)?;
         let request = Request::from_parts(head, Body::Whole(body.bytes.clone()));
-        let response = self
-            .forwarder
-            .attempt(
-                &self.node,
-                leader,
-                &authorized.sender,
-                request,
-                losses,
-                ticketing,
-            )
-            .await?;
+        let sender = authorized.permit;
+        let response = self.forwarder.send(link, sender, request, losses).await?;
         match authorized.route {
             // A replica fails its committed write if these frames are cut off.
             "/sync/" => forward::buffered(response).await,
@@ -217,13 +202,11 @@ impl Service {
                     Err(refusal) => refusal,
                 }
             } else {
-                match self.forwarder.connect(&*self.node, leader).await {
+                match self.forwarder.connect(leader).await {
                     Ok(link) => {
                         let request = Request::from_parts(head, Body::Forwarded(body));
-                        let sent =
-                            self.forwarder
-                                .send(&self.node, link, &authorized.sender, request);
-                        return sent.await;
+                        let (sender, losses) = (authorized.permit, &mut Losses::default());
+                        return self.forwarder.send(link, sender, request, losses).await;
                     }
                     Err(refusal) => refusal,
                 }

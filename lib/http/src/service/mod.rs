@@ -26,11 +26,11 @@ use crate::compatibility::Compatibility;
 use crate::cross_origin::Browsers;
 use crate::cross_origin::OriginGuard;
 use crate::delivery::{Delivery, Forwarders};
-use crate::erased::{AnySession, Caller, DynNode};
+use crate::erased::{Caller, DynNode};
 use crate::execution::retry_guard::Attempt;
 use crate::forward::keepalive::KEEPALIVE;
 use crate::forward::tickets::{self, HORIZON};
-use crate::forward::{self, FORWARDED, Forwarder, Sender, UNDONE};
+use crate::forward::{self, FORWARDED, Forwarder, UNDONE};
 use crate::hrana::Continuation;
 use crate::memory::SMALL_BYTES;
 use crate::metrics::Requests;
@@ -55,7 +55,7 @@ pub(crate) struct Service {
     pub(crate) forwarders: Forwarders,
     pub(crate) relayed_feeds: RelayedFeeds,
     pub(crate) queue: rqlite::Queue,
-    pub(crate) streams: Arc<hrana::StreamTable<AnySession>>,
+    pub(crate) streams: Arc<hrana::StreamTable>,
     /// The node's client URL.
     url: HeaderValue,
     pub(crate) memory: Account,
@@ -63,7 +63,7 @@ pub(crate) struct Service {
     pub(crate) response_budget: BodyBudget,
     pub(crate) change_counts: Arc<rqlite::ChangeCounts>,
     pub(crate) compatibility: Compatibility,
-    pub(crate) page: status_page::Page,
+    pub(crate) collector: status_page::Collector,
     guard: OriginGuard,
     pub(crate) requests: Requests,
 }
@@ -92,28 +92,19 @@ pub(crate) struct Call {
 struct AuthorizedRequest<'a> {
     route: &'static str,
     database: &'a str,
-    sender: Sender,
     permit: &'a Permit,
     parameters: QueryString,
 }
 
 impl AuthorizedRequest<'_> {
-    /// How long the request waits for a leader.
-    fn leader_timeout(&self) -> Result<Duration, Refusal> {
-        Ok(self
-            .parameters
-            .duration("timeout")?
-            .unwrap_or(LEADER_TIMEOUT))
-    }
-
     fn call(&self, head: request::Parts, upload: Upload) -> Call {
         Call {
             route: self.route,
             method: head.method,
             uri: head.uri,
             database: self.database.to_owned(),
-            rights: self.sender.rights,
-            user: self.sender.user.clone(),
+            rights: self.permit.rights(),
+            user: self.permit.user().cloned(),
             permit: self.permit.for_request(&head.headers),
             parameters: self.parameters.clone(),
             delivery: head.extensions.get().cloned(),
@@ -143,14 +134,14 @@ impl Service {
             response_budget: BodyBudget::for_responses(&options.limits),
             change_counts: Arc::default(),
             compatibility,
-            forwarder: Arc::new(Forwarder::new(options.limits.stream)),
+            forwarder: Arc::new(Forwarder::new(Arc::clone(&node), options.limits.stream)),
             forwarders: Forwarders::new(node.latency()),
             node,
             options,
             relayed_feeds: RelayedFeeds::default(),
             queue: rqlite::Queue::new(),
             streams: Arc::new(streams),
-            page: status_page::Page::default(),
+            collector: status_page::Collector::default(),
             requests: Requests::default(),
         }
     }
@@ -168,6 +159,12 @@ impl Service {
             return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, message));
         }
         Ok(body)
+    }
+
+    /// Reads the baton of a request that is refused without its body.
+    async fn peek(&self, request: Request<Incoming>, continuation: &mut Continuation) {
+        let mut upload = Upload::new(request.into_body(), self.options.limits.patience);
+        continuation.peek(&mut upload).await;
     }
 
     /// Answers a request. If its connection was denied `admission`, that refusal is the response.
@@ -213,12 +210,7 @@ impl Service {
                 .and(routed)
             {
                 Ok(()) if let Err(refusal) = admission => {
-                    continuation
-                        .peek(&mut Upload::new(
-                            request.into_body(),
-                            self.options.limits.patience,
-                        ))
-                        .await;
+                    self.peek(request, &mut continuation).await;
                     Err(refusal)
                 }
                 Ok(()) if route == WEBSOCKET => hrana::socket::accept(request, &target.database),
@@ -298,15 +290,10 @@ impl Service {
             event_source::reconnects(route, request.method(), request.headers(), &parameters);
         let needed = match self.check_access(route, request.method(), &permit) {
             Err(_) if reconnects && permit.is_provisional() => {
-                return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, ""));
+                return Err(Refusal::unavailable(""));
             }
             Err(refusal) if refusal.status.is_server_error() => {
-                continuation
-                    .peek(&mut Upload::new(
-                        request.into_body(),
-                        self.options.limits.patience,
-                    ))
-                    .await;
+                self.peek(request, continuation).await;
                 return Err(refusal);
             }
             checked => checked?,
@@ -327,7 +314,6 @@ impl Service {
         let authorized = AuthorizedRequest {
             route,
             database: &target.database,
-            sender: Sender::of(&permit),
             permit: &permit,
             parameters,
         };
@@ -353,8 +339,7 @@ impl Service {
                 Some(reason) if permit.user().is_none() => {
                     Refusal::new(StatusCode::FORBIDDEN, format!("not authorized: {reason}"))
                 }
-                _ if permit.is_provisional() && !self.node.stores_data() => Refusal::new(
-                    StatusCode::SERVICE_UNAVAILABLE,
+                _ if permit.is_provisional() && !self.node.stores_data() => Refusal::unavailable(
                     "this node is a spare, and cannot check credentials at the moment; use another node, or retry later",
                 ),
                 _ => refusal,
@@ -389,13 +374,13 @@ impl Service {
             let answer = self.answer_here(call).await;
             return match again {
                 Some(head) => {
-                    self.or_leader(answer, head, &authorized.sender, reconnects)
+                    self.or_leader(answer, head, authorized.permit, reconnects)
                         .await
                 }
                 None => answer,
             };
         }
-        let leader_timeout = authorized.leader_timeout()?;
+        let leader_timeout = authorized.parameters.timeout(LEADER_TIMEOUT)?;
         if forward::is_streamed(route) {
             return self
                 .stream_to_leader(&authorized, head, body, leader_timeout)

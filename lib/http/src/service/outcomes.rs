@@ -32,7 +32,7 @@ pub(super) enum Resolved {
 impl AuthorizedRequest<'_> {
     /// Whether the request may write, and only in a session of its own.
     pub(super) fn is_resolvable(&self) -> bool {
-        self.sender.rights.write
+        self.permit.rights().write
             && (hrana::handles(self.route)
                 || matches!(self.route, "/db/execute" | "/db/request")
                     && !self.parameters.has("queue"))

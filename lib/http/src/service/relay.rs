@@ -11,7 +11,6 @@ use super::{AuthorizedRequest, LEADER_TIMEOUT, Service};
 use crate::access::{Credentials, Forwarded, Rights, unauthorized};
 use crate::body::Body;
 use crate::erased::Caller;
-use crate::forward::Sender;
 use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
@@ -19,6 +18,7 @@ use crate::route;
 use crate::upload::BufferedBody;
 
 /// A client with its credentials, and the database that it uses.
+#[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) service: Arc<Service>,
     pub(crate) caller: Caller,
@@ -69,7 +69,6 @@ impl Client {
         let authorized = AuthorizedRequest {
             route,
             database: &self.database,
-            sender: Sender::of(&permit),
             permit: &permit,
             parameters: QueryString::default(),
         };

@@ -25,7 +25,8 @@ use hyper::http::request;
 use hyper::{HeaderMap, Method, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
-use self::collector::{Collector, Sender};
+pub(crate) use self::collector::Collector;
+use self::collector::Sender;
 pub use self::disclosure::AttachedActivity;
 pub(crate) use self::disclosure::Viewer;
 use self::overview::{Overview, PeerVersions};
@@ -64,10 +65,6 @@ const PAGE: &str = concat!(
     include_str!("page/main.js"),
     "</script>\n",
 );
-
-/// State that is kept between requests.
-#[derive(Default)]
-pub(crate) struct Page(Collector);
 
 /// Whether a route belongs to the status page.
 pub(crate) fn handles(route: &str) -> bool {
@@ -119,7 +116,7 @@ pub(crate) async fn disclose(
         return json(&own);
     }
     let sender = sender(&head.headers, permit);
-    let (mut own, mut others) = service.page.0.reports(&service.node, sender).await;
+    let (mut own, mut others) = service.collector.reports(&service.node, sender).await;
     // Other nodes may have answered with this node's rights instead of the viewer's, or run a version that does not restrict.
     let mut reports: Vec<_> = others.values_mut().flatten().chain([&mut own]).collect();
     viewer.restrict_reports(&mut reports).await;
@@ -146,7 +143,7 @@ pub(crate) async fn disclose(
 fn sender<'r>(headers: &'r HeaderMap, permit: &'r Permit) -> Sender<'r> {
     Sender {
         authorization: headers.get(AUTHORIZATION),
-        caller: permit.caller().map(AsRef::as_ref),
+        caller: permit.caller(),
         rights: permit.rights(),
     }
 }
@@ -163,8 +160,7 @@ struct ViewerOverview<'o> {
 }
 
 fn json(what: &impl Serialize) -> Result<Response<Body>, Refusal> {
-    let json = serde_json::to_vec(what)
-        .map_err(|error| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    let json = serde_json::to_vec(what).map_err(|error| Refusal::internal(error.to_string()))?;
     let mut response = reply::json(json);
     response
         .headers_mut()
@@ -174,8 +170,7 @@ fn json(what: &impl Serialize) -> Result<Response<Body>, Refusal> {
 
 fn page(route: &str) -> Result<Response<Body>, Refusal> {
     let mut number = [0; 18];
-    getrandom::fill(&mut number)
-        .map_err(|error| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
+    getrandom::fill(&mut number).map_err(|error| Refusal::unavailable(error.to_string()))?;
     let nonce = STANDARD.encode(number);
     let html = PAGE.replace("PAGE_ROUTE", route).replace("NONCE", &nonce);
     let mut response = reply(
@@ -194,8 +189,8 @@ fn head(headers: &mut HeaderMap, nonce: &str) -> Result<(), Refusal> {
         "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; img-src data:; connect-src 'self'; \
          base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
     );
-    let policy = HeaderValue::try_from(policy)
-        .map_err(|error| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    let policy =
+        HeaderValue::try_from(policy).map_err(|error| Refusal::internal(error.to_string()))?;
     headers.insert(CONTENT_SECURITY_POLICY, policy);
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));

@@ -207,12 +207,7 @@ impl Dispatcher {
     }
 
     async fn log_in(&self, token: Option<String>) -> Result<Login, Refusal> {
-        let mut client = Client {
-            service: Arc::clone(&self.client.service),
-            caller: self.client.caller.clone(),
-            database: self.client.database.clone(),
-            headers: self.client.headers.clone(),
-        };
+        let mut client = self.client.clone();
         if let Some(token) = token
             .as_deref()
             .map(str::trim)

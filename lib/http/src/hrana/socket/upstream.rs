@@ -284,16 +284,8 @@ impl Login {
             return Ok(download);
         }
         while download.receive().await? {}
-        Err(
-            match serde_json::from_slice::<StreamError>(&download.buffer.data) {
-                Ok(error) if !error.code.is_empty() => error,
-                Ok(error) => Refusal::new(head.status, error.message).into(),
-                Err(_) => Refusal::new(
-                    head.status,
-                    String::from_utf8_lossy(&download.buffer.data).trim(),
-                )
-                .into(),
-            },
-        )
+        let text = &download.buffer.data;
+        let plain = || Refusal::new(head.status, String::from_utf8_lossy(text).trim()).into();
+        Err(StreamError::of_response(head.status, text).unwrap_or_else(plain))
     }
 }
