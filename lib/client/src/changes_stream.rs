@@ -22,7 +22,6 @@ use tokio::time::{Instant, timeout};
 use crate::client::Client;
 use crate::connection::{Connection, check, unexpected};
 use crate::discovery::Backoff;
-use crate::error::CallError;
 use crate::loan::Loan;
 use crate::pool::Pool;
 use crate::{Error, Result};
@@ -416,8 +415,7 @@ impl<'a> Search<'a> {
         let from = stream
             .position
             .map_or(stream.options.history, |full| full.history);
-        let answer = connection.call(&Request::History { from }).await;
-        let has_history = match answer.map_err(CallError::into_read_error)? {
+        let has_history = match connection.ask(&Request::History { from }).await? {
             Response::Position(_) => true,
             // A server of an earlier release does not support the request.
             Response::Failure { code, message } if code != ErrorCode::PARSE => {
@@ -425,11 +423,8 @@ impl<'a> Search<'a> {
             }
             _ => false,
         };
-        let first = connection.call(&stream.request()).await;
-        Ok((
-            has_history,
-            check(first.map_err(CallError::into_read_error)?)?,
-        ))
+        let first = connection.ask(&stream.request()).await?;
+        Ok((has_history, check(first)?))
     }
 
     /// Connects to the leader if it has not been tried, or else to another server.

@@ -16,6 +16,7 @@
 //! A script is a string of several statements. Its first statements may have taken effect before a later one was
 //! rejected. Before sending a script on an idle connection, the client checks that the server is still the leader.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use ferrolite_wire::Response;
@@ -25,7 +26,7 @@ use crate::config::{Builder, Config};
 use crate::contract::{Contract, Verdict, is_failover};
 use crate::discovery::{Backoff, Servers};
 use crate::pool::{Pool, PooledSession, Purpose};
-use crate::session::{Call, OpenParams, exec_result};
+use crate::session::{Call, exec_result};
 use crate::session_ref::SessionRef;
 use crate::sql::control::Nesting;
 use crate::sql::state::SessionState;
@@ -64,25 +65,16 @@ impl Client {
     }
 
     pub(crate) fn new(servers: Vec<String>, database: String, config: Config) -> Self {
-        let open_params = OpenParams {
-            database,
-            staleness: None,
-        };
         let servers = Arc::new(Servers::new(servers, &config));
         Self {
-            pool: Pool::new(config, servers, open_params),
+            pool: Pool::new(config, servers, database, None),
         }
     }
 
-    pub(crate) async fn start(
-        servers: Vec<String>,
-        database: String,
-        config: Config,
-    ) -> Result<Self> {
-        let client = Self::new(servers, database, config);
+    pub(crate) async fn start(self) -> Result<Self> {
         // Fail early if the cluster is unreachable. The connection stays in the pool.
-        drop(client.pool.checkout(client.deadline()).await?);
-        Ok(client)
+        drop(self.pool.checkout(self.deadline()).await?);
+        Ok(self)
     }
 
     /// Returns a client for another database of the same cluster.
@@ -114,16 +106,8 @@ impl Client {
     }
 
     pub(crate) fn with_config(&self, name: &str, config: Config) -> Self {
-        Self {
-            pool: Pool::new(
-                config,
-                self.pool.servers.clone(),
-                OpenParams {
-                    database: name.to_owned(),
-                    staleness: None,
-                },
-            ),
-        }
+        let pool = Pool::new(config, self.pool.servers.clone(), name.to_owned(), None);
+        Self { pool }
     }
 
     /// The name of the database.
@@ -198,7 +182,7 @@ impl Client {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<Option<T>> {
-        self.query_stream(sql, params).await?.into_first().await
+        self.query_stream(sql, params).await?.next_as().await
     }
 
     /// Runs a statement and streams its rows, holding one batch in memory at a time.
@@ -300,9 +284,9 @@ impl Client {
             Effect::Transaction => Purpose::DeferredTransaction,
             _ => Purpose::Read,
         };
-        let mut backoff = Backoff::new();
+        let (mut backoff, tried) = (Backoff::new(), HashSet::new());
         loop {
-            let mut session = self.pool.checkout_for(purpose, deadline).await?;
+            let mut session = self.pool.checkout_for(purpose, &tried, deadline).await?;
             if call.effect == Effect::Script {
                 self.confirm_leader(&mut session).await;
             }

@@ -237,11 +237,7 @@ impl Builder {
     /// - `Error::Certificates` if the client's certificates are unusable.
     /// - [`Error::Denied`] if all servers reject the client.
     pub async fn connect(self) -> Result<Client> {
-        if self.servers.is_empty() && self.config.host.is_none() {
-            return Err(Error::Misuse("at least one server address is required"));
-        }
-        let config = self.config()?;
-        Client::start(self.servers, self.database, config).await
+        self.into_client()?.start().await
     }
 
     /// Connects to any server for stale reads. Unlike [`connect`](Self::connect) followed by [`Client::stale`], this
@@ -251,10 +247,15 @@ impl Builder {
     /// Returns [`Error::NoServer`] if no server is found within the retry deadline. Otherwise the same as
     /// [`connect`](Self::connect).
     pub async fn connect_stale(self, staleness: impl Into<Staleness>) -> Result<StaleClient> {
+        let client = self.into_client()?.stale(staleness);
+        client.start().await
+    }
+
+    fn into_client(self) -> Result<Client> {
         if self.servers.is_empty() && self.config.host.is_none() {
             return Err(Error::Misuse("at least one server address is required"));
         }
         let config = self.config()?;
-        StaleClient::start(self.servers, self.database, config, staleness.into()).await
+        Ok(Client::new(self.servers, self.database, config))
     }
 }

@@ -56,12 +56,13 @@ const PROBE_AFTER_IDLE: Duration = Duration::from_secs(1);
 /// The maximum capacity of the send buffer that is retained between requests.
 const MAX_RETAINED_BYTES: usize = 64 << 10;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum State {
     Ready,
     Sending,
     Awaiting(Kind),
     Discarding(Abandoned),
+    #[default]
     Closed,
 }
 
@@ -76,8 +77,8 @@ pub(crate) enum Kind {
     Other,
 }
 
-/// A connection to one server.
-#[derive(Debug)]
+/// A connection to one server. The default is a placeholder in the closed state.
+#[derive(Debug, Default)]
 pub(crate) struct Connection {
     /// `None` once the connection is closed.
     socket: Option<Transport>,
@@ -173,9 +174,9 @@ impl Connection {
             address: address.to_owned(),
             state: State::Ready,
             max_answer_bytes: config.max_answer_bytes,
-            liveness: Liveness::new(Some(config)),
+            liveness: Liveness::new(config),
             is_read_only: config.is_read_only,
-            ..Self::closed()
+            ..Self::default()
         })
     }
 
@@ -192,48 +193,18 @@ impl Connection {
     }
 
     async fn log_in(&mut self, config: &Config) -> Result<()> {
-        let Some(login) = self.login(config) else {
+        let Some(Login { name, secret }) = self.login(config) else {
             return Ok(());
         };
-        let request = login.request();
-        match self
-            .call(&request)
-            .await
-            .map_err(CallError::into_read_error)?
-        {
+        let request = Request::Login { name, secret };
+        match self.ask(&request).await? {
             Response::Empty => Ok(()),
             // The server cannot verify the credentials right now.
             Response::Failure { code, message } if code.is_busy() => {
                 Err(Error::Server { code, message })
             }
-            Response::Failure { message, .. } => Err(Error::Denied {
-                address: self.address.clone(),
-                reason: message,
-            }),
+            Response::Failure { message, .. } => Err(self.denied(message)),
             other => Err(unexpected(&request, &other)),
-        }
-    }
-
-    /// Returns a placeholder connection in the closed state.
-    pub(crate) fn closed() -> Self {
-        Self {
-            socket: None,
-            address: String::new(),
-            cluster_address: None,
-            sending: BytesMut::new(),
-            received: BytesMut::new(),
-            state: State::Closed,
-            transaction: Tracker::default(),
-            tickets: Tickets::default(),
-            is_read_only: false,
-            late: None,
-            max_answer_bytes: 0,
-            liveness: Liveness::new(None),
-            has_timed_out: false,
-            run: None,
-            vanished: None,
-            busy_poll: false,
-            is_interrupting: false,
         }
     }
 
@@ -337,6 +308,11 @@ impl Connection {
         self.call_as(request, Kind::Other, false).await
     }
 
+    /// Like [`call`](Self::call), if it does not matter whether a failed request was sent.
+    pub(crate) async fn ask(&mut self, request: &Request) -> Result<Response> {
+        self.call(request).await.map_err(CallError::into_read_error)
+    }
+
     /// Like [`call`](Self::call), for any kind of request. `has_sql` marks one that could [end the server](crate::losses).
     pub(crate) async fn call_as(
         &mut self,
@@ -345,17 +321,22 @@ impl Connection {
         has_sql: bool,
     ) -> Result<Response, CallError> {
         self.send(request, kind).await?;
+        let mut guard = self.begin_wait(has_sql);
+        let answer = guard.connection.next_answer().await;
+        guard.armed = false;
+        answer.map_err(CallError::Sent)
+    }
+
+    /// Begins the wait for the first message of the response to a request that has just been sent.
+    fn begin_wait(&mut self, has_sql: bool) -> AbandonGuard<'_> {
         self.run = has_sql.then(|| Run {
             sent_at: Instant::now(),
             has_heartbeat: false,
         });
-        let mut guard = AbandonGuard {
+        AbandonGuard {
             connection: self,
             armed: true,
-        };
-        let answer = guard.connection.next_answer().await;
-        guard.armed = false;
-        answer.map_err(CallError::Sent)
+        }
     }
 
     /// Sends a complete request. Its response is then outstanding.
@@ -421,22 +402,13 @@ impl Connection {
     /// Returns the leader's address as the server reports it. The request also enables heartbeats.
     async fn named_leader(&mut self) -> Result<String> {
         let request = Request::Leader;
-        let leader = match self
-            .call(&request)
-            .await
-            .map_err(CallError::into_read_error)?
-        {
+        let leader = match self.ask(&request).await? {
             Response::Leader { address, .. } => address,
             // The port expects another protocol, such as TLS.
             Response::Failure {
                 code: ErrorCode::PROTO,
                 message,
-            } => {
-                return Err(Error::Denied {
-                    address: self.address.clone(),
-                    reason: message,
-                });
-            }
+            } => return Err(self.denied(message)),
             other => return Err(unexpected(&request, &other)),
         };
         if let Some(socket) = &self.socket {
@@ -461,11 +433,7 @@ impl Connection {
     /// Whether this server is the leader that it reports as `name`, although it was reached at another address.
     pub(crate) async fn leads_as(&mut self, name: &str) -> Result<bool> {
         // Only the leader lists the databases.
-        let listed = self.call(&Request::Databases).await;
-        let leads = matches!(
-            listed.map_err(CallError::into_read_error)?,
-            Response::Databases(_)
-        );
+        let leads = matches!(self.ask(&Request::Databases).await?, Response::Databases(_));
         self.cluster_address = leads.then(|| name.to_owned());
         Ok(leads)
     }
@@ -530,10 +498,7 @@ impl Connection {
                 Err(_) if self.received.starts_with(b"HTTP/") => {
                     self.close();
                     let reason = "this port serves only HTTP, as that of a proxy does; use the addresses of the nodes".to_owned();
-                    return Err(Error::Denied {
-                        address: self.address.clone(),
-                        reason,
-                    });
+                    return Err(self.denied(reason));
                 }
                 Err(source) => return Err(self.broken(source)),
             };
@@ -583,6 +548,11 @@ impl Connection {
             true => Error::ServerLost { address },
             false => Error::ConnectionLost { address, source },
         }
+    }
+
+    fn denied(&self, reason: String) -> Error {
+        let address = self.address.clone();
+        Error::Denied { address, reason }
     }
 
     fn broken(&mut self, source: ferrolite_wire::WireError) -> Error {

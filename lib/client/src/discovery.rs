@@ -18,12 +18,11 @@ use std::time::Duration;
 
 use ferrolite_wire::{NodesFormat, Request, Response};
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::Config;
 use crate::connection::{Connection, unexpected};
-use crate::error::CallError;
 use crate::host::Host;
 use crate::identity::{Identity, Sightings};
 use crate::{Error, Result};
@@ -202,40 +201,23 @@ impl Servers {
         }
         // Dropping the set cancels the remaining probes.
         while let Some(joined) = probes.join_next().await {
-            match joined.inspect(|it| results.sightings.note(&it.connection)) {
-                Ok(Probe {
-                    connection: Ok(connection),
-                    leader,
-                    address,
-                }) if leader == address => {
-                    return Some(connection);
-                }
-                Ok(Probe {
-                    connection: Ok(connection),
-                    leader,
-                    address,
-                }) if leader.is_empty() => {
-                    results.follows(&connection, format!("{address} has no known leader"));
-                }
-                Ok(Probe {
-                    connection: Ok(connection),
-                    leader,
-                    address,
-                }) => {
-                    let report = format!("{address} reports {leader} as the leader");
-                    results.follows(&connection, report);
-                    followers.push((connection, leader.clone()));
-                    // Probe the named leader again: its first response may predate its election.
-                    if asked.insert(format!("again {leader}")) {
-                        probes.spawn(probe(leader, Duration::ZERO, config.clone()));
-                    }
-                }
-                Ok(Probe {
-                    connection: Err(error),
-                    address,
-                    ..
-                }) => results.failed(&address, error),
-                Err(error) => results.answered(format!("a probe failed: {error}")),
+            let Some((connection, leader)) = results.examine(joined) else {
+                continue;
+            };
+            let address = connection.address();
+            if leader == address {
+                return Some(connection);
+            }
+            if leader.is_empty() {
+                results.follows(&connection, format!("{address} has no known leader"));
+                continue;
+            }
+            let report = format!("{address} reports {leader} as the leader");
+            results.follows(&connection, report);
+            followers.push((connection, leader.clone()));
+            // Probe the named leader again: its first response may predate its election.
+            if asked.insert(format!("again {leader}")) {
+                probes.spawn(probe(leader, Duration::ZERO, config.clone()));
             }
         }
         let mut hidden = JoinSet::new();
@@ -321,36 +303,19 @@ impl Servers {
         }
         let mut leading: Option<Connection> = None;
         loop {
-            let next = async {
-                match &leading {
-                    None => probes.join_next().await,
-                    Some(_) => timeout(FOLLOWER_WAIT, probes.join_next())
-                        .await
-                        .ok()
-                        .flatten(),
-                }
+            let next = probes.join_next();
+            let joined = match leading.is_some() {
+                false => next.await,
+                true => timeout(FOLLOWER_WAIT, next).await.ok().flatten(),
             };
-            match next
-                .await
-                .map(|it| it.inspect(|it| results.sightings.note(&it.connection)))
-            {
-                Some(Ok(Probe {
-                    address,
-                    connection: Ok(connection),
-                    leader,
-                })) => {
-                    if leader != address || preferred == Some(address.as_str()) {
-                        return Some(connection);
-                    }
-                    leading = Some(connection);
+            let Some(joined) = joined else {
+                return leading;
+            };
+            if let Some((connection, leader)) = results.examine(joined) {
+                if leader != connection.address() || preferred == Some(connection.address()) {
+                    return Some(connection);
                 }
-                Some(Ok(Probe {
-                    address,
-                    connection: Err(error),
-                    ..
-                })) => results.failed(&address, error),
-                Some(Err(error)) => results.answered(format!("a probe failed: {error}")),
-                None => return leading,
+                leading = Some(connection);
             }
         }
     }
@@ -360,11 +325,7 @@ impl Servers {
         let request = Request::Cluster {
             format: NodesFormat::V1,
         };
-        match connection
-            .call(&request)
-            .await
-            .map_err(CallError::into_read_error)?
-        {
+        match connection.ask(&request).await? {
             Response::Nodes { mut nodes, .. } => {
                 nodes.sort_by_key(|node| node.role);
                 let members: Vec<_> = nodes
@@ -395,6 +356,22 @@ struct RoundResults {
 }
 
 impl RoundResults {
+    /// Records a probe that has ended. Returns its connection and leader, unless it has failed.
+    fn examine(&mut self, joined: Result<Probe, JoinError>) -> Option<(Connection, String)> {
+        match joined {
+            Ok((_, Ok((connection, leader)))) => {
+                self.sightings.note(Ok(&connection));
+                return Some((connection, leader));
+            }
+            Ok((address, Err(error))) => {
+                self.sightings.note(Err(&error));
+                self.failed(&address, error);
+            }
+            Err(error) => self.answered(format!("a probe failed: {error}")),
+        }
+        None
+    }
+
     fn answered(&mut self, what: String) {
         self.may_succeed_later = true;
         self.attempts.push(what);
@@ -429,18 +406,14 @@ fn shuffle(servers: &mut [String]) {
     }
 }
 
-/// The result of probing one server.
-struct Probe {
-    address: String,
-    connection: Result<Connection>,
-    /// The leader that the server reported, or empty if it knows none.
-    leader: String,
-}
+/// A server's address, its connection, and the leader that it reported, which is empty if it knows none.
+type Probe = (String, Result<(Connection, String)>);
 
 /// Connects to one server, and checks that it responds.
 pub(crate) async fn connect_to(address: &str, config: &Config) -> Result<Connection> {
     let probed = probe(address.to_owned(), Duration::ZERO, config.clone());
-    probed.await.connection
+    let (_, answer) = probed.await;
+    answer.map(|(connection, _)| connection)
 }
 
 async fn probe(address: String, delay: Duration, config: Config) -> Probe {
@@ -459,16 +432,5 @@ async fn probe(address: String, delay: Duration, config: Config) -> Probe {
                 source: std::io::ErrorKind::TimedOut.into(),
             })
         });
-    match asked {
-        Ok((connection, leader)) => Probe {
-            address,
-            connection: Ok(connection),
-            leader,
-        },
-        Err(error) => Probe {
-            address,
-            connection: Err(error),
-            leader: String::new(),
-        },
-    }
+    (address, asked)
 }

@@ -39,7 +39,7 @@ pub(crate) struct Sightings {
 }
 
 impl Sightings {
-    pub(crate) fn note(&mut self, probed: &Result<Connection>) {
+    pub(crate) fn note(&mut self, probed: Result<&Connection, &Error>) {
         match probed {
             Ok(connection) => self.has_own |= connection.cluster().is_some(),
             Err(Error::Connect { address, source })

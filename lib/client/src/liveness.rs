@@ -44,19 +44,29 @@ pub(crate) struct Liveness {
     timeout: ReusableTimeout,
 }
 
-impl Liveness {
-    /// Creates the state. `config` is `None` for a placeholder connection.
-    pub(crate) fn new(config: Option<&Config>) -> Self {
+impl Default for Liveness {
+    fn default() -> Self {
         Self {
-            answer_timeout: config.and_then(|config| config.answer_timeout),
-            silence_timeout: config.map_or(Duration::ZERO, |config| config.silence_timeout),
-            connect_timeout: config.map_or(Duration::ZERO, |config| config.connect_timeout),
+            answer_timeout: None,
+            silence_timeout: Duration::ZERO,
+            connect_timeout: Duration::ZERO,
             has_heartbeats: false,
             has_keepalive: false,
             is_prompt: false,
             runs_query: false,
             last_activity: Instant::now(),
             timeout: ReusableTimeout::default(),
+        }
+    }
+}
+
+impl Liveness {
+    pub(crate) fn new(config: &Config) -> Self {
+        Self {
+            answer_timeout: config.answer_timeout,
+            silence_timeout: config.silence_timeout,
+            connect_timeout: config.connect_timeout,
+            ..Self::default()
         }
     }
 

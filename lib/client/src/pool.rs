@@ -23,7 +23,7 @@ use crate::connection::{Connection, TransactionState};
 use crate::contract::read_only;
 use crate::discovery::{Servers, connect_to};
 use crate::session::{OpenParams, Resolver};
-use crate::stale::PreferredServer;
+use crate::stale::Staleness;
 use crate::{Result, Session};
 
 #[derive(Debug)]
@@ -32,19 +32,27 @@ pub(crate) struct Pool {
     pub(crate) servers: Arc<Servers>,
     pub(crate) open_params: Arc<OpenParams>,
     /// The server that stale reads are sent to.
-    pub(crate) preferred: PreferredServer,
+    pub(crate) preferred: Mutex<Option<String>>,
     idle: Mutex<Vec<Session>>,
     slots: Slots,
 }
 
 impl Pool {
-    pub(crate) fn new(config: Config, servers: Arc<Servers>, open_params: OpenParams) -> Arc<Self> {
+    pub(crate) fn new(
+        config: Config,
+        servers: Arc<Servers>,
+        database: String,
+        staleness: Option<Staleness>,
+    ) -> Arc<Self> {
         let slots = Slots::new(config.max_connections);
         Arc::new(Self {
             config,
             servers,
-            open_params: Arc::new(open_params),
-            preferred: PreferredServer::default(),
+            open_params: Arc::new(OpenParams {
+                database,
+                staleness,
+            }),
+            preferred: Mutex::default(),
             idle: Mutex::new(Vec::new()),
             slots,
         })
@@ -55,31 +63,15 @@ impl Pool {
     /// # Errors
     /// Returns `NoLeader` or `PoolExhausted` once the deadline has passed.
     pub(crate) async fn checkout(self: &Arc<Self>, deadline: Instant) -> Result<PooledSession> {
-        self.checkout_for(Purpose::Read, deadline).await
+        self.checkout_for(Purpose::Read, &HashSet::new(), deadline)
+            .await
     }
 
-    /// Like [`checkout`](Self::checkout), for any purpose.
-    pub(crate) async fn checkout_for(
-        self: &Arc<Self>,
-        purpose: Purpose,
-        deadline: Instant,
-    ) -> Result<PooledSession> {
-        self.checkout_any(purpose, &HashSet::new(), deadline).await
-    }
-
-    /// Like [`checkout`](Self::checkout). For stale reads, uses any server that is not in `tried`.
+    /// Like [`checkout`](Self::checkout), for any purpose. For stale reads, uses any server that is not in `tried`.
     ///
     /// # Errors
     /// Also returns `NoServer` once the deadline has passed or no server is left.
-    pub(crate) async fn checkout_excluding(
-        self: &Arc<Self>,
-        tried: &HashSet<String>,
-        deadline: Instant,
-    ) -> Result<PooledSession> {
-        self.checkout_any(Purpose::Read, tried, deadline).await
-    }
-
-    async fn checkout_any(
+    pub(crate) async fn checkout_for(
         self: &Arc<Self>,
         purpose: Purpose,
         tried: &HashSet<String>,
@@ -198,14 +190,14 @@ impl Pool {
         let found = match replica {
             Some(address) => Connection::open_monitored(address, &self.config).await?,
             None => {
-                let preferred = self.preferred.server();
+                let preferred = self.preferred.lock().clone();
                 let preferred = preferred.filter(|server| !tried.contains(server));
                 let servers = &self.servers;
                 let found = servers.find_reader(&self.config, preferred, tried, deadline);
                 found.await?
             }
         };
-        self.preferred.moved_to(found.address());
+        *self.preferred.lock() = Some(found.address().to_owned());
         Ok(found)
     }
 

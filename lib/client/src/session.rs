@@ -93,7 +93,7 @@ impl Session {
             database: String::new(),
             staleness: None,
         };
-        Self::new(Connection::closed(), Arc::new(open_params), None, None)
+        Self::new(Connection::default(), Arc::new(open_params), None, None)
     }
 
     /// The address of the server.
@@ -171,7 +171,7 @@ impl Session {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<Option<T>> {
-        self.query_stream(sql, params).await?.into_first().await
+        self.query_stream(sql, params).await?.next_as().await
     }
 
     /// Runs a statement and streams its rows, holding one batch in memory at a time.
@@ -228,9 +228,7 @@ impl Session {
     /// # Errors
     /// Same as [`transaction`](Self::transaction).
     pub async fn transaction_with(&mut self, mode: TransactionMode) -> Result<Transaction<'_>> {
-        let mut call = Call::execute(mode.sql(), Vec::new());
-        let first = self.run(&mut call).await?;
-        exec_result(&call, first)?;
+        self.run_exec(Call::execute(mode.sql(), Vec::new())).await?;
         Ok(Transaction::new(SessionRef::Borrowed(self), mode))
     }
 

@@ -24,15 +24,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_wire::{DatabaseInfo, ErrorCode, Request, Response};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use self::spread::Spread;
-use crate::config::Config;
 use crate::connection::{check, is_not_leader, unexpected};
-use crate::discovery::{Backoff, Servers};
-use crate::pool::{Pool, PooledSession};
-use crate::session::{Call, OpenParams};
+use crate::discovery::Backoff;
+use crate::pool::{Pool, PooledSession, Purpose};
+use crate::session::Call;
 use crate::session_ref::SessionRef;
 use crate::sql::Effect;
 use crate::{Client, Error, Export, FromRow, IntoParams, Result, RowStream, Session};
@@ -102,38 +100,14 @@ pub struct StaleClient {
 /// The client that [`Client::follower_reads`] returns. Its reads are never stale.
 pub type ReadClient = StaleClient;
 
-/// The server that a pool most recently selected for stale reads.
-#[derive(Debug, Default)]
-pub(crate) struct PreferredServer {
-    server: Mutex<Option<String>>,
-}
-
-impl PreferredServer {
-    pub(crate) fn server(&self) -> Option<String> {
-        self.server.lock().clone()
-    }
-
-    pub(crate) fn moved_to(&self, address: &str) {
-        *self.server.lock() = Some(address.to_owned());
-    }
-}
-
 impl Client {
     /// Returns a client for stale reads of the same database. Reads go to any server, preferably a follower.
     #[must_use]
     pub fn stale(&self, staleness: impl Into<Staleness>) -> StaleClient {
-        let open_params = OpenParams {
-            database: self.database().to_owned(),
-            staleness: Some(staleness.into()),
-        };
-        StaleClient {
-            pool: Pool::new(
-                self.pool.config.clone(),
-                self.pool.servers.clone(),
-                open_params,
-            ),
-            spread: None,
-        }
+        let (config, servers) = (self.pool.config.clone(), self.pool.servers.clone());
+        let database = self.database().to_owned();
+        let pool = Pool::new(config, servers, database, Some(staleness.into()));
+        StaleClient { pool, spread: None }
     }
 
     /// Returns a client for linearizable reads of the same database that are spread over the voters and standbys.
@@ -163,24 +137,10 @@ impl Client {
 }
 
 impl StaleClient {
-    pub(crate) async fn start(
-        servers: Vec<String>,
-        database: String,
-        config: Config,
-        staleness: Staleness,
-    ) -> Result<Self> {
-        let open_params = OpenParams {
-            database,
-            staleness: Some(staleness),
-        };
-        let servers = Arc::new(Servers::new(servers, &config));
-        let client = Self {
-            pool: Pool::new(config, servers, open_params),
-            spread: None,
-        };
+    pub(crate) async fn start(self) -> Result<Self> {
         // Fail early if the cluster is unreachable. The connection stays in the pool.
-        drop(Search::new(&client.pool).checkout().await?);
-        Ok(client)
+        drop(Search::new(&self.pool).checkout().await?);
+        Ok(self)
     }
 
     /// The name of the database.
@@ -198,7 +158,7 @@ impl StaleClient {
 
     /// Returns the address of the server that was most recently selected for reads.
     pub fn server(&self) -> Option<String> {
-        self.pool.preferred.server()
+        self.pool.preferred.lock().clone()
     }
 
     /// Opens a dedicated session, for example to run several queries on one snapshot inside a transaction. The session
@@ -318,7 +278,7 @@ impl StaleClient {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<Option<T>> {
-        self.query_stream(sql, params).await?.into_first().await
+        self.query_stream(sql, params).await?.next_as().await
     }
 
     /// Runs a query and streams its rows, which all come from one snapshot.
@@ -374,7 +334,7 @@ impl<'a> Search<'a> {
     async fn checkout(&mut self) -> Result<PooledSession> {
         let session = self
             .pool
-            .checkout_excluding(&self.tried, self.deadline)
+            .checkout_for(Purpose::Read, &self.tried, self.deadline)
             .await;
         session.map_err(|error| match error {
             // A server's own error is more informative than "no server".

@@ -75,12 +75,8 @@ impl Statement {
     /// # Errors
     /// Same as [`Client::execute`].
     pub async fn execute(&self, params: impl IntoParams) -> Result<ExecResult> {
-        self.client
-            .run_exec(Call::execute_prepared(
-                self.sql.clone(),
-                params.try_into_params(self.sql())?,
-            ))
-            .await
+        let call = Call::execute_prepared(self.sql.clone(), params.try_into_params(self.sql())?);
+        self.client.run_exec(call).await
     }
 
     /// Runs the statement and collects its rows.
@@ -88,12 +84,8 @@ impl Statement {
     /// # Errors
     /// Same as [`Client::query`].
     pub async fn query<T: FromRow>(&self, params: impl IntoParams) -> Result<Vec<T>> {
-        self.client
-            .collect(Call::query_prepared(
-                self.sql.clone(),
-                params.try_into_params(self.sql())?,
-            ))
-            .await
+        let call = self.query_call(params)?;
+        self.client.collect(call).await
     }
 
     /// Runs the statement and returns its first row.
@@ -109,7 +101,7 @@ impl Statement {
     /// # Errors
     /// Same as [`Client::query`].
     pub async fn query_optional<T: FromRow>(&self, params: impl IntoParams) -> Result<Option<T>> {
-        self.query_stream(params).await?.into_first().await
+        self.query_stream(params).await?.next_as().await
     }
 
     /// Runs the statement and streams its rows.
@@ -117,11 +109,12 @@ impl Statement {
     /// # Errors
     /// Same as [`Client::query_stream`].
     pub async fn query_stream(&self, params: impl IntoParams) -> Result<RowStream<'static>> {
-        self.client
-            .run_stream(Call::query_prepared(
-                self.sql.clone(),
-                params.try_into_params(self.sql())?,
-            ))
-            .await
+        let call = self.query_call(params)?;
+        self.client.run_stream(call).await
+    }
+
+    fn query_call(&self, params: impl IntoParams) -> Result<Call> {
+        let params = params.try_into_params(self.sql())?;
+        Ok(Call::query_prepared(self.sql.clone(), params))
     }
 }

@@ -148,11 +148,6 @@ impl<'a> RowStream<'a> {
         }
     }
 
-    /// Returns the first row and discards the rest.
-    pub(crate) async fn into_first<T: FromRow>(mut self) -> Result<Option<T>> {
-        self.next_as().await
-    }
-
     /// Interrupts the query and waits until the server has stopped it.
     ///
     /// # Errors
@@ -172,7 +167,7 @@ impl Stream for RowStream<'_> {
         let this = self.get_mut();
         while this.needs_batch() {
             let pending = this.pending.get_or_insert_with(|| {
-                let lent = std::mem::replace(&mut this.session.connection, Connection::closed());
+                let lent = std::mem::take(&mut this.session.connection);
                 Loan::new(lent, |mut lent| async move { lent.next_answer().await })
             });
             let answer = ready!(pending.poll(context));

@@ -144,7 +144,7 @@ impl<'a> Transaction<'a> {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<Option<T>> {
-        self.query_stream(sql, params).await?.into_first().await
+        self.query_stream(sql, params).await?.next_as().await
     }
 
     /// Runs a statement and streams its rows.

@@ -8,9 +8,9 @@ use ferrolite_wire::changes::FullPosition;
 use ferrolite_wire::{ErrorCode, Request, Response};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+use crate::admin::Retry;
 use crate::client::Client;
-use crate::connection::{check, is_not_leader, unexpected};
-use crate::discovery::Backoff;
+use crate::connection::{check, unexpected};
 use crate::error::CallError;
 use crate::pool::PooledSession;
 use crate::{Error, Result};
@@ -227,23 +227,7 @@ impl Client {
 
     /// Sends the first request of a transfer to the leader. It changes nothing, so it can be retried.
     async fn begin(&self, request: &Request) -> Result<(PooledSession, Response)> {
-        let deadline = self.deadline();
-        let mut backoff = Backoff::new();
-        loop {
-            let mut session = self.pool.checkout(deadline).await?;
-            let error = match session.connection.call(request).await {
-                Ok(answer) if is_not_leader(&answer) => {
-                    self.forget(&mut session);
-                    unexpected(request, &answer)
-                }
-                Ok(answer) => return Ok((session, check(answer)?)),
-                Err(error) => error.into_read_error(),
-            };
-            drop(session);
-            if !error.is_retryable() || !backoff.pause(deadline).await {
-                return Err(error);
-            }
-        }
+        self.call_leader(request, Retry::Always).await
     }
 }
 
@@ -280,8 +264,7 @@ impl SingleUseSession {
         progress: &mut impl FnMut(ImportProgress),
     ) -> Result<Option<Vec<String>>> {
         loop {
-            let answer = self.0.connection.call(request).await;
-            match answer.map_err(CallError::into_read_error)? {
+            match self.0.connection.ask(request).await? {
                 Response::Result {
                     last_insert_id: total,
                     rows_affected: done,
@@ -360,8 +343,7 @@ impl Export {
                 "read all pages of an export before asking for its position",
             ));
         }
-        let answer = connection.call(&Request::ExportPosition).await;
-        match answer.map_err(CallError::into_read_error)? {
+        match connection.ask(&Request::ExportPosition).await? {
             Response::Position(position) => Ok(position),
             Response::Failure { code, message } if code != ErrorCode::PARSE => {
                 Err(Error::Server { code, message })
@@ -376,16 +358,11 @@ impl Export {
     /// Returns [`Error::Server`] if the export fails, [`Error::ConnectionLost`] if the connection fails, and
     /// [`Error::UnexpectedAnswer`] if the server skips pages.
     pub async fn next(&mut self) -> Result<Option<ExportChunk>> {
+        let connection = &mut self.session.0.connection;
         let response = match self.next.take() {
             Some(first) => first,
-            None if !self.session.0.connection.is_awaiting() => return Ok(None),
-            None => self
-                .session
-                .0
-                .connection
-                .next_answer()
-                .await
-                .and_then(check)?,
+            None if !connection.is_awaiting() => return Ok(None),
+            None => check(connection.next_answer().await?)?,
         };
         let answer = response.name();
         if let Response::ExportPages {
@@ -415,7 +392,7 @@ impl Export {
                 }));
             }
         }
-        self.session.0.connection.close();
+        connection.close();
         Err(Error::UnexpectedAnswer {
             request: "EXPORT",
             answer,

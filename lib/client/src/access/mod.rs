@@ -3,7 +3,7 @@
 #[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
 mod tls;
 
-use ferrolite_wire::{Request, Secret};
+use ferrolite_wire::Secret;
 
 pub(crate) use self::tls::{ClientCredentials, Encryption, explain, secure_socket};
 
@@ -19,13 +19,4 @@ pub(crate) struct Access {
 pub(crate) struct Login {
     pub(crate) name: String,
     pub(crate) secret: Secret,
-}
-
-impl Login {
-    pub(crate) fn request(&self) -> Request {
-        Request::Login {
-            name: self.name.clone(),
-            secret: self.secret.clone(),
-        }
-    }
 }

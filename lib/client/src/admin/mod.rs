@@ -15,6 +15,7 @@ use crate::config::Config;
 use crate::connection::{Connection, check, is_not_leader, unexpected};
 use crate::discovery::Backoff;
 use crate::error::CallError;
+use crate::pool::PooledSession;
 use crate::{Error, Result};
 
 /// The leader of a cluster.
@@ -37,7 +38,7 @@ pub struct NodeMetadata {
 
 /// The retry policy of an administrative request.
 #[derive(Clone, Copy, PartialEq)]
-enum Retry {
+pub(crate) enum Retry {
     /// The request is read-only and can always be retried.
     Always,
     /// The request changes state and is retried only if it was not sent.
@@ -61,15 +62,9 @@ impl Client {
     /// # Errors
     /// Returns [`Error::NoLeader`] if no leader is found within the retry deadline.
     pub async fn cluster(&self) -> Result<Vec<NodeInfo>> {
-        match self
-            .call(
-                Request::Cluster {
-                    format: NodesFormat::V1,
-                },
-                Retry::Always,
-            )
-            .await?
-        {
+        let format = NodesFormat::V1;
+        let request = Request::Cluster { format };
+        match self.call(request, Retry::Always).await? {
             (_, Response::Nodes { nodes, .. }) => Ok(nodes),
             (request, other) => Err(unexpected(&request, &other)),
         }
@@ -141,15 +136,8 @@ impl Client {
     /// Returns [`Error::Server`] if the database does not exist, and [`Error::Protocol`] if the response exceeds
     /// [`max_answer_bytes`](crate::Builder::max_answer_bytes).
     pub async fn dump(&self, database: &str) -> Result<Vec<DatabaseFile>> {
-        match self
-            .call(
-                Request::Dump {
-                    name: database.to_owned(),
-                },
-                Retry::Always,
-            )
-            .await?
-        {
+        let name = database.to_owned();
+        match self.call(Request::Dump { name }, Retry::Always).await? {
             (_, Response::Files(files)) => Ok(files),
             (request, other) => Err(unexpected(&request, &other)),
         }
@@ -219,18 +207,27 @@ impl Client {
         }
     }
 
-    /// Sends a request to the leader, and retries after a leader change if that is safe.
     async fn call(&self, request: Request, retry: Retry) -> Result<(Request, Response)> {
+        let (_, answer) = self.call_leader(&request, retry).await?;
+        Ok((request, answer))
+    }
+
+    /// Sends a request to the leader, and retries after a leader change if that is safe.
+    pub(crate) async fn call_leader(
+        &self,
+        request: &Request,
+        retry: Retry,
+    ) -> Result<(PooledSession, Response)> {
         let deadline = self.deadline();
         let mut backoff = Backoff::new();
         loop {
             let mut session = self.pool.checkout(deadline).await?;
-            let error = match session.connection.call(&request).await {
+            let error = match session.connection.call(request).await {
                 Ok(answer) if is_not_leader(&answer) => {
                     self.forget(&mut session);
-                    unexpected(&request, &answer)
+                    unexpected(request, &answer)
                 }
-                Ok(answer) => return Ok((request, check(answer)?)),
+                Ok(answer) => return Ok((session, check(answer)?)),
                 Err(CallError::Sent(error)) if retry == Retry::Unsent => {
                     return Err(error.outcome_unknown());
                 }
@@ -365,10 +362,6 @@ impl Node {
     }
 
     async fn call(&mut self, request: &Request) -> Result<Response, Error> {
-        self.connection
-            .call(request)
-            .await
-            .map_err(CallError::into_read_error)
-            .and_then(check)
+        check(self.connection.ask(request).await?)
     }
 }

@@ -145,19 +145,23 @@ impl Connection {
         self.send_now(&rollback, Abandoned { call, has_rollback });
     }
 
-    /// Writes a small request without blocking, or closes the connection if the socket does not accept all of it.
+    /// Sends a request whose response is abandoned.
     fn send_now(&mut self, request: &Request, abandoned: Abandoned) {
-        let mut message = BytesMut::new();
-        let sent = match (request.encode(&mut message), &self.socket) {
-            (Ok(()), Some(socket)) => socket.write_now(&message),
-            _ => false,
-        };
-        if sent {
+        if self.write_now(request) {
             self.state = State::Discarding(abandoned);
             self.liveness.note_activity();
-        } else {
+        }
+    }
+
+    /// Writes a small request without blocking, or closes the connection if the socket does not accept all of it.
+    pub(super) fn write_now(&mut self, request: &Request) -> bool {
+        let mut message = BytesMut::new();
+        let is_encoded = request.encode(&mut message).is_ok();
+        let is_sent = is_encoded && self.socket.iter().any(|it| it.write_now(&message));
+        if !is_sent {
             self.close();
         }
+        is_sent
     }
 }
 

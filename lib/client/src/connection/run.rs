@@ -2,15 +2,11 @@
 
 use std::pin::pin;
 
-use bytes::BytesMut;
 use ferrolite_wire::run::ResultPart;
 use ferrolite_wire::{Request, Response};
-use tokio::time::Instant;
 
-use super::abandon::AbandonGuard;
 use super::{Connection, Expectation, Kind, TransactionState, check};
 use crate::error::CallError;
-use crate::losses::Run;
 use crate::sql::Effect;
 use crate::{Error, Result};
 
@@ -31,14 +27,7 @@ impl Connection {
         self.liveness.runs_query = effect == Effect::Read;
         self.send(request, Kind::Statement(REPORTED)).await?;
         // BEGIN may wait long for the write lock, but does no work.
-        self.run = (effect != Effect::Transaction).then(|| Run {
-            sent_at: Instant::now(),
-            has_heartbeat: false,
-        });
-        let mut guard = AbandonGuard {
-            connection: self,
-            armed: true,
-        };
+        let mut guard = self.begin_wait(effect != Effect::Transaction);
         let first = guard.connection.next_part(interrupt).await;
         guard.armed = false;
         first.map_err(CallError::Sent)
@@ -80,11 +69,7 @@ impl Connection {
     }
 
     fn send_interrupt(&mut self) {
-        let mut message = BytesMut::new();
-        let is_encoded = Request::Interrupt { db: 0 }.encode(&mut message).is_ok();
         self.is_interrupting = true;
-        if !(is_encoded && self.socket.iter().any(|it| it.write_now(&message))) {
-            self.close();
-        }
+        self.write_now(&Request::Interrupt { db: 0 });
     }
 }

@@ -81,8 +81,8 @@ pub(super) fn fields<T: Serialize + ?Sized>(data: &T) -> Result<FieldValues, Val
 
 /// Defines serializer methods that fail with [`Stop::Shape`].
 macro_rules! unsupported {
-    ($($method:ident($($argument:ty),*) -> $result:ty;)*) => {
-        $(fn $method(self, $(_: $argument),*) -> Result<$result, Stop> {
+    ($($method:ident $(<$data:ident>)? ($($argument:ty),*) -> $result:ty;)*) => {
+        $(fn $method $(<$data: Serialize + ?Sized>)? (self, $(_: $argument),*) -> Result<$result, Stop> {
             Err(Stop::Shape)
         })*
     };
@@ -138,6 +138,7 @@ impl Serializer for ScalarSerializer {
     }
 
     unsupported! {
+        serialize_newtype_variant<T>(Name, u32, Name, &T) -> Value;
         serialize_seq(Option<usize>) -> Self::SerializeSeq;
         serialize_tuple_struct(Name, usize) -> Self::SerializeTupleStruct;
         serialize_tuple_variant(Name, u32, Name, usize) -> Self::SerializeTupleVariant;
@@ -180,16 +181,6 @@ impl Serializer for ScalarSerializer {
         inner: &T,
     ) -> Result<Value, Stop> {
         Ok(convert(inner, self.is_in_map)?)
-    }
-
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(
-        self,
-        _: Name,
-        _: u32,
-        _: Name,
-        _: &T,
-    ) -> Result<Value, Stop> {
-        Err(Stop::Shape)
     }
 
     fn serialize_tuple(self, len: usize) -> Result<Tuple, Stop> {
@@ -292,6 +283,7 @@ impl Serializer for FieldsSerializer {
         serialize_unit() -> FieldValues;
         serialize_unit_struct(Name) -> FieldValues;
         serialize_unit_variant(Name, u32, Name) -> FieldValues;
+        serialize_newtype_variant<T>(Name, u32, Name, &T) -> FieldValues;
         serialize_seq(Option<usize>) -> Self::SerializeSeq;
         serialize_tuple(usize) -> Self::SerializeTuple;
         serialize_tuple_struct(Name, usize) -> Self::SerializeTupleStruct;
@@ -309,16 +301,6 @@ impl Serializer for FieldsSerializer {
         inner: &T,
     ) -> Result<FieldValues, Stop> {
         inner.serialize(self)
-    }
-
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(
-        self,
-        _: Name,
-        _: u32,
-        _: Name,
-        _: &T,
-    ) -> Result<FieldValues, Stop> {
-        Err(Stop::Shape)
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Self, Stop> {

@@ -15,14 +15,14 @@ pub(crate) fn is_transient(error: &Error) -> bool {
 
 /// Limits retries to the client's retry deadline. The time counts from the first failure, so that an operation which
 /// takes longer than the deadline is still retried.
-pub(super) struct RetryBudget {
+pub(crate) struct RetryBudget {
     limit: Duration,
     deadline: Option<Instant>,
     backoff: Backoff,
 }
 
 impl RetryBudget {
-    pub(super) fn new(client: &Client) -> Self {
+    pub(crate) fn new(client: &Client) -> Self {
         Self {
             limit: client.pool.config.retry_deadline,
             deadline: None,
@@ -31,7 +31,7 @@ impl RetryBudget {
     }
 
     /// Sleeps before the next attempt. Returns false immediately if no time is left.
-    pub(super) async fn pause(&mut self) -> bool {
+    pub(crate) async fn pause(&mut self) -> bool {
         let deadline = self
             .deadline
             .get_or_insert_with(|| Instant::now() + self.limit);

@@ -18,13 +18,13 @@ use std::io;
 
 use ferrolite_wire::run::{Column, ResultPart, Summary};
 use ferrolite_wire::{ErrorCode, Request, Value};
-use tokio::time::Instant;
 
 pub use self::interrupt::Interrupt;
 pub use self::sql::Sql;
 use crate::connection::{TransactionState, check};
 use crate::contract::carried::Carried;
 use crate::contract::{Admission, Contract, Failure, Outline, Owner, Verdict, is_failover};
+use crate::coordination::retry::RetryBudget;
 use crate::discovery::Backoff;
 use crate::error::CallError;
 use crate::losses::Losses;
@@ -145,7 +145,7 @@ impl Driver {
     pub async fn run(&mut self, sql: &Sql, runs: u64, params: Vec<Value>) -> Result<ResultPart> {
         self.settle().await;
         let mut request = sql.request(runs, params);
-        let (mut retry, mut losses) = (None, Losses::default());
+        let (mut budget, mut losses) = (RetryBudget::new(&self.client), Losses::default());
         loop {
             if self.contract.admit(sql.outline())? == Admission::Skip {
                 return Ok(ResultPart::without_rows(Summary {
@@ -165,9 +165,7 @@ impl Driver {
                 Verdict::Lost(_) => continue,
                 Verdict::Repeat(error) => error,
             };
-            let (deadline, backoff): &mut (Instant, _) =
-                retry.get_or_insert_with(|| (self.client.deadline(), Backoff::new()));
-            if !backoff.pause(*deadline).await {
+            if !budget.pause().await {
                 return Err(error);
             }
         }

@@ -57,14 +57,8 @@ impl Call {
             effect: Effect::Read,
             ..Outline::of(sql)
         };
-        Self::new(
-            Request::ExecSql {
-                db: 0,
-                sql: sql.to_owned(),
-                params: Vec::new(),
-            },
-            Source::Text(outline),
-        )
+        let (source, sql, params) = (Source::Text(outline), sql.to_owned(), Vec::new());
+        Self::new(Request::ExecSql { db: 0, sql, params }, source)
     }
 
     /// Creates a call that returns rows.

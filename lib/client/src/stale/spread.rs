@@ -165,7 +165,7 @@ impl Spread {
         let session = session.await?;
         match async { open(session?).await }.await {
             Ok(session) => {
-                self.pool.preferred.moved_to(&server);
+                *self.pool.preferred.lock() = Some(server.clone());
                 Ok(Some((server, session)))
             }
             Err(error) => {
