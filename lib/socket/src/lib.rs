@@ -334,12 +334,8 @@ impl Socket {
         if let Some(secure) = &mut secure {
             secure.close(&mut registration.raw()?)?;
         }
-        let ended = match &*registration {
-            Registration::Runtime(stream) => SockRef::from(&**stream).shutdown(Shutdown::Write),
-            Registration::Detached(stream) => stream.shutdown(Shutdown::Write),
-            Registration::Lost => Ok(()),
-        };
-        match ended {
+        let ended = registration.with_socket(|socket| socket.shutdown(Shutdown::Write));
+        match ended.unwrap_or(Ok(())) {
             // The peer has already closed the connection.
             Err(error) if error.kind() == ErrorKind::NotConnected => Ok(()),
             ended => ended,
@@ -402,12 +398,7 @@ impl Socket {
     #[must_use]
     pub fn has_unread(&self) -> bool {
         let peek = |socket: SockRef<'_>| socket.peek(&mut [std::mem::MaybeUninit::uninit()]);
-        let peeked = match &*self.registration.lock() {
-            Registration::Runtime(stream) => peek(SockRef::from(&**stream)),
-            Registration::Detached(stream) => peek(SockRef::from(stream)),
-            Registration::Lost => return false,
-        };
-        matches!(peeked, Ok(1..))
+        matches!(self.registration.lock().with_socket(peek), Some(Ok(1..)))
     }
 
     /// Registers the socket with the runtime again if necessary, and returns it.

@@ -153,6 +153,10 @@ pub(crate) fn put_u64(out: &mut BytesMut, value: u64) {
     out.put_u64_le(value);
 }
 
+pub(crate) fn put_words(out: &mut BytesMut, words: &[u64]) {
+    words.iter().for_each(|word| put_u64(out, *word));
+}
+
 /// Writes a string. Fails if it contains a NUL.
 pub(crate) fn put_text(out: &mut BytesMut, text: &str) -> Result<(), WireError> {
     if contains_nul(text) {
@@ -160,6 +164,12 @@ pub(crate) fn put_text(out: &mut BytesMut, text: &str) -> Result<(), WireError> 
     }
     put_terminated(out, text);
     Ok(())
+}
+
+/// Writes a count-prefixed list of strings.
+pub(crate) fn put_texts(out: &mut BytesMut, texts: &[String]) -> Result<(), WireError> {
+    put_u64(out, len_u64(texts.len()));
+    texts.iter().try_for_each(|text| put_text(out, text))
 }
 
 /// Writes a string that must be sent regardless, truncating it at the first NUL.

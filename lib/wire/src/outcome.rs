@@ -8,6 +8,7 @@ use std::fmt;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
+use crate::field::put_words;
 use crate::{Header, Value, ValueRef};
 
 /// The [request for heartbeats](crate::heartbeat::REQUEST), with a bit in the unused bytes of its header that also requests horizons.
@@ -68,9 +69,7 @@ impl Horizon {
     }
 
     fn put(self, out: &mut BytesMut) {
-        for word in [self.cluster, self.term, self.index] {
-            out.put_u64_le(word);
-        }
+        put_words(out, &[self.cluster, self.term, self.index]);
     }
 
     fn take(body: &mut &[u8]) -> Option<Self> {

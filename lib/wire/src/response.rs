@@ -8,7 +8,8 @@ use bytes::{Bytes, BytesMut};
 
 use crate::changes::{FullPosition, History, Position};
 use crate::field::{
-    Reader, len_u64, put_blob, put_message, put_text, put_text_truncated, put_u32, put_u64,
+    Reader, len_u64, put_blob, put_message, put_text, put_text_truncated, put_texts, put_u32,
+    put_u64, put_words,
 };
 use crate::outcome::Outcome;
 use crate::rows::RowsBatch;
@@ -304,51 +305,35 @@ impl Response {
 
     /// Returns the response's message type.
     pub fn kind(&self) -> u8 {
-        match self {
-            Self::Failure { .. } => kind::FAILURE,
-            Self::Leader { .. } | Self::LeaderLegacy { .. } => kind::LEADER,
-            Self::Welcome { .. } => kind::WELCOME,
-            Self::Nodes { .. } => kind::NODES,
-            Self::Database { .. } => kind::DATABASE,
-            Self::Statement { .. } => kind::STATEMENT,
-            Self::Result { .. } => kind::RESULT,
-            Self::Rows(_) => kind::ROWS,
-            Self::Empty => kind::EMPTY,
-            Self::Files(_) => kind::FILES,
-            Self::Metadata { .. } => kind::METADATA,
-            Self::ExportPages { .. } => kind::EXPORT_PAGES,
-            Self::Databases(_) => kind::DATABASES,
-            Self::Status { .. } => kind::STATUS,
-            Self::Changes { .. } => kind::CHANGES,
-            Self::Position(_) => kind::POSITION,
-            Self::Notes(_) => kind::NOTES,
-            Self::Part(_) => kind::PART,
-            Self::Outcome(_) => kind::OUTCOME,
-        }
+        self.kind_and_name().0
     }
 
     /// Returns the response's name in the protocol documentation.
     pub fn name(&self) -> &'static str {
+        self.kind_and_name().1
+    }
+
+    fn kind_and_name(&self) -> (u8, &'static str) {
         match self {
-            Self::Failure { .. } => "FAILURE",
-            Self::Leader { .. } | Self::LeaderLegacy { .. } => "LEADER",
-            Self::Welcome { .. } => "WELCOME",
-            Self::Nodes { .. } => "NODES",
-            Self::Database { .. } => "DATABASE",
-            Self::Statement { .. } => "STATEMENT",
-            Self::Result { .. } => "RESULT",
-            Self::Rows(_) => "ROWS",
-            Self::Empty => "EMPTY",
-            Self::Files(_) => "FILES",
-            Self::Metadata { .. } => "METADATA",
-            Self::ExportPages { .. } => "EXPORT_PAGES",
-            Self::Databases(_) => "DATABASES",
-            Self::Status { .. } => "STATUS",
-            Self::Changes { .. } => "CHANGES",
-            Self::Position(_) => "POSITION",
-            Self::Notes(_) => "NOTES",
-            Self::Part(_) => "PART",
-            Self::Outcome(_) => "OUTCOME",
+            Self::Failure { .. } => (kind::FAILURE, "FAILURE"),
+            Self::Leader { .. } | Self::LeaderLegacy { .. } => (kind::LEADER, "LEADER"),
+            Self::Welcome { .. } => (kind::WELCOME, "WELCOME"),
+            Self::Nodes { .. } => (kind::NODES, "NODES"),
+            Self::Database { .. } => (kind::DATABASE, "DATABASE"),
+            Self::Statement { .. } => (kind::STATEMENT, "STATEMENT"),
+            Self::Result { .. } => (kind::RESULT, "RESULT"),
+            Self::Rows(_) => (kind::ROWS, "ROWS"),
+            Self::Empty => (kind::EMPTY, "EMPTY"),
+            Self::Files(_) => (kind::FILES, "FILES"),
+            Self::Metadata { .. } => (kind::METADATA, "METADATA"),
+            Self::ExportPages { .. } => (kind::EXPORT_PAGES, "EXPORT_PAGES"),
+            Self::Databases(_) => (kind::DATABASES, "DATABASES"),
+            Self::Status { .. } => (kind::STATUS, "STATUS"),
+            Self::Changes { .. } => (kind::CHANGES, "CHANGES"),
+            Self::Position(_) => (kind::POSITION, "POSITION"),
+            Self::Notes(_) => (kind::NOTES, "NOTES"),
+            Self::Part(_) => (kind::PART, "PART"),
+            Self::Outcome(_) => (kind::OUTCOME, "OUTCOME"),
         }
     }
 
@@ -387,10 +372,7 @@ impl Response {
             Self::Result {
                 last_insert_id,
                 rows_affected,
-            } => {
-                put_u64(out, *last_insert_id);
-                put_u64(out, *rows_affected);
-            }
+            } => put_words(out, &[*last_insert_id, *rows_affected]),
             Self::Rows(batch) => batch.encode(out)?,
             Self::Part(part) => part.encode(out),
             Self::Empty => put_u64(out, 0),
@@ -404,10 +386,7 @@ impl Response {
             Self::Metadata {
                 failure_domain,
                 weight,
-            } => {
-                put_u64(out, *failure_domain);
-                put_u64(out, *weight);
-            }
+            } => put_words(out, &[*failure_domain, *weight]),
             Self::ExportPages {
                 page_size,
                 total_pages,
@@ -415,9 +394,7 @@ impl Response {
                 more,
                 pages,
             } => {
-                put_u64(out, *page_size);
-                put_u64(out, *total_pages);
-                put_u64(out, *first_page);
+                put_words(out, &[*page_size, *total_pages, *first_page]);
                 put_u64(out, u64::from(*more));
                 put_blob(out, pages);
             }
@@ -429,10 +406,7 @@ impl Response {
                 }
             }
             Self::Status { json } => put_text(out, json)?,
-            Self::Notes(notes) => {
-                put_u64(out, notes.len() as u64);
-                notes.iter().try_for_each(|note| put_text(out, note))?;
-            }
+            Self::Notes(notes) => put_texts(out, notes)?,
             Self::Outcome(Outcome::Unknown) => put_u64(out, 0),
             Self::Outcome(Outcome::NotCommitted) => put_u64(out, 1),
             Self::Outcome(Outcome::Committed(transcript)) => {

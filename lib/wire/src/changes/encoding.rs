@@ -18,7 +18,8 @@ struct StoredChanges<'a> {
     /// The tables that the rows refer to.
     #[serde(borrow)]
     tables: Vec<StoredTable<'a>>,
-    changes: Vec<StoredChange<'a>>,
+    /// Each with its number.
+    changes: Vec<(u64, StoredOperation<'a>)>,
     // The user name may follow. Older clients do not accept it.
 }
 
@@ -33,13 +34,6 @@ struct StoredColumn<'a> {
     name: &'a str,
     key: Option<u32>,
     is_generated: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-struct StoredChange<'a> {
-    number: u64,
-    #[serde(borrow)]
-    operation: StoredOperation<'a>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -169,10 +163,7 @@ pub(super) fn encode(changes: &Changes) -> Result<Bytes, WireError> {
             },
             Change::Replaced => StoredOperation::Replaced,
         };
-        stored.push(StoredChange {
-            number: *number,
-            operation,
-        });
+        stored.push((*number, operation));
     }
     let all = StoredChanges {
         index: changes.index,
@@ -201,7 +192,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Changes> {
     let tables = all.tables.into_iter().map(|table| Arc::new(table.into()));
     let tables: Vec<Arc<ChangedTable>> = tables.collect();
     let mut changes = Vec::with_capacity(all.changes.len());
-    for StoredChange { number, operation } in all.changes {
+    for (number, operation) in all.changes {
         let row = |table: u32, before: Option<Row<'_>>, after: Option<Row<'_>>| {
             let table = tables.get(usize::try_from(table).ok()?)?;
             let fits = |row: &Row<'_>| row.values.len() == table.columns.len();

@@ -10,7 +10,6 @@
 //! Numbers and text map to JSON numbers and strings. Values that JSON cannot represent become objects: a blob is
 //! `{"base64":"…"}`, and an infinite number is `{"real":"inf"}` or `{"real":"-inf"}`.
 
-use std::fmt::Write;
 use std::time::Duration;
 
 use jiff::civil::DateTime;
@@ -152,13 +151,7 @@ pub fn time(micros: u64) -> String {
     let (month, day) = (time.month(), time.day());
     let (hour, minute, second) = (time.hour(), time.minute(), time.second());
     let micros = micros % 1_000_000;
-    let mut text = String::new();
-    // Writing to a `String` cannot fail.
-    let _ = write!(
-        text,
-        "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z"
-    );
-    text
+    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::WireError;
 use crate::changes::{History, Position};
-use crate::field::{put_blob, put_message, put_text, put_u32, put_u64};
+use crate::field::{put_blob, put_message, put_text, put_texts, put_u32, put_u64, put_words};
 use crate::run::encode_values;
 use crate::tuple::{ParamsSchema, encode_params};
 
@@ -35,83 +35,51 @@ impl Request {
 
     /// Returns the request's message type.
     pub fn kind(&self) -> u8 {
-        match self {
-            Self::Leader => kind::LEADER,
-            Self::Client { .. } => kind::CLIENT,
-            Self::Open { .. } => kind::OPEN,
-            Self::Prepare { .. } => kind::PREPARE,
-            Self::Exec { .. } => kind::EXEC,
-            Self::Query { .. } => kind::QUERY,
-            Self::Finalize { .. } => kind::FINALIZE,
-            Self::ExecSql { .. } => kind::EXEC_SQL,
-            Self::QuerySql { .. } => kind::QUERY_SQL,
-            Self::Interrupt { .. } => kind::INTERRUPT,
-            Self::Connect { .. } => kind::CONNECT,
-            Self::Add { .. } => kind::ADD,
-            Self::Assign { .. } | Self::ForceAssign { .. } => kind::ASSIGN,
-            Self::Remove { .. } | Self::ForceRemove { .. } => kind::REMOVE,
-            Self::Dump { .. } => kind::DUMP,
-            Self::Cluster { .. } => kind::CLUSTER,
-            Self::Transfer { .. } => kind::TRANSFER,
-            Self::Describe { .. } => kind::DESCRIBE,
-            Self::Weight { .. } => kind::WEIGHT,
-            Self::Import { .. } => kind::IMPORT,
-            Self::ImportPages { .. } => kind::IMPORT_PAGES,
-            Self::ImportCommit => kind::IMPORT_COMMIT,
-            Self::Export { .. } => kind::EXPORT,
-            Self::Databases | Self::StaleDatabases => kind::DATABASES,
-            Self::Status | Self::Statements => kind::STATUS,
-            Self::DropDatabase { .. } => kind::DROP,
-            Self::PrepareImport { .. } => kind::PREPARE_IMPORT,
-            Self::Login { .. } => kind::LOGIN,
-            Self::Changes { .. } => kind::CHANGES,
-            Self::EndChanges { .. } => kind::END_CHANGES,
-            Self::History { .. } => kind::HISTORY,
-            Self::ExportPosition => kind::EXPORT_POSITION,
-            Self::ConvertImport { .. } => kind::CONVERT_IMPORT,
-            Self::Run { .. } => kind::RUN,
-            Self::Resolve { .. } => kind::RESOLVE,
-        }
+        self.kind_and_name().0
     }
 
     /// Returns the request's name in the protocol documentation.
     pub fn name(&self) -> &'static str {
+        self.kind_and_name().1
+    }
+
+    fn kind_and_name(&self) -> (u8, &'static str) {
         match self {
-            Self::Leader => "LEADER",
-            Self::Client { .. } => "CLIENT",
-            Self::Open { .. } => "OPEN",
-            Self::Prepare { .. } => "PREPARE",
-            Self::Exec { .. } => "EXEC",
-            Self::Query { .. } => "QUERY",
-            Self::Finalize { .. } => "FINALIZE",
-            Self::ExecSql { .. } => "EXEC_SQL",
-            Self::QuerySql { .. } => "QUERY_SQL",
-            Self::Interrupt { .. } => "INTERRUPT",
-            Self::Connect { .. } => "CONNECT",
-            Self::Add { .. } => "ADD",
-            Self::Assign { .. } | Self::ForceAssign { .. } => "ASSIGN",
-            Self::Remove { .. } | Self::ForceRemove { .. } => "REMOVE",
-            Self::Dump { .. } => "DUMP",
-            Self::Cluster { .. } => "CLUSTER",
-            Self::Transfer { .. } => "TRANSFER",
-            Self::Describe { .. } => "DESCRIBE",
-            Self::Weight { .. } => "WEIGHT",
-            Self::Import { .. } => "IMPORT",
-            Self::ImportPages { .. } => "IMPORT_PAGES",
-            Self::ImportCommit => "IMPORT_COMMIT",
-            Self::Export { .. } => "EXPORT",
-            Self::Databases | Self::StaleDatabases => "DATABASES",
-            Self::Status | Self::Statements => "STATUS",
-            Self::DropDatabase { .. } => "DROP",
-            Self::PrepareImport { .. } => "PREPARE_IMPORT",
-            Self::Login { .. } => "LOGIN",
-            Self::Changes { .. } => "CHANGES",
-            Self::EndChanges { .. } => "END_CHANGES",
-            Self::History { .. } => "HISTORY",
-            Self::ExportPosition => "EXPORT_POSITION",
-            Self::ConvertImport { .. } => "CONVERT_IMPORT",
-            Self::Run { .. } => "RUN",
-            Self::Resolve { .. } => "RESOLVE",
+            Self::Leader => (kind::LEADER, "LEADER"),
+            Self::Client { .. } => (kind::CLIENT, "CLIENT"),
+            Self::Open { .. } => (kind::OPEN, "OPEN"),
+            Self::Prepare { .. } => (kind::PREPARE, "PREPARE"),
+            Self::Exec { .. } => (kind::EXEC, "EXEC"),
+            Self::Query { .. } => (kind::QUERY, "QUERY"),
+            Self::Finalize { .. } => (kind::FINALIZE, "FINALIZE"),
+            Self::ExecSql { .. } => (kind::EXEC_SQL, "EXEC_SQL"),
+            Self::QuerySql { .. } => (kind::QUERY_SQL, "QUERY_SQL"),
+            Self::Interrupt { .. } => (kind::INTERRUPT, "INTERRUPT"),
+            Self::Connect { .. } => (kind::CONNECT, "CONNECT"),
+            Self::Add { .. } => (kind::ADD, "ADD"),
+            Self::Assign { .. } | Self::ForceAssign { .. } => (kind::ASSIGN, "ASSIGN"),
+            Self::Remove { .. } | Self::ForceRemove { .. } => (kind::REMOVE, "REMOVE"),
+            Self::Dump { .. } => (kind::DUMP, "DUMP"),
+            Self::Cluster { .. } => (kind::CLUSTER, "CLUSTER"),
+            Self::Transfer { .. } => (kind::TRANSFER, "TRANSFER"),
+            Self::Describe { .. } => (kind::DESCRIBE, "DESCRIBE"),
+            Self::Weight { .. } => (kind::WEIGHT, "WEIGHT"),
+            Self::Import { .. } => (kind::IMPORT, "IMPORT"),
+            Self::ImportPages { .. } => (kind::IMPORT_PAGES, "IMPORT_PAGES"),
+            Self::ImportCommit => (kind::IMPORT_COMMIT, "IMPORT_COMMIT"),
+            Self::Export { .. } => (kind::EXPORT, "EXPORT"),
+            Self::Databases | Self::StaleDatabases => (kind::DATABASES, "DATABASES"),
+            Self::Status | Self::Statements => (kind::STATUS, "STATUS"),
+            Self::DropDatabase { .. } => (kind::DROP, "DROP"),
+            Self::PrepareImport { .. } => (kind::PREPARE_IMPORT, "PREPARE_IMPORT"),
+            Self::Login { .. } => (kind::LOGIN, "LOGIN"),
+            Self::Changes { .. } => (kind::CHANGES, "CHANGES"),
+            Self::EndChanges { .. } => (kind::END_CHANGES, "END_CHANGES"),
+            Self::History { .. } => (kind::HISTORY, "HISTORY"),
+            Self::ExportPosition => (kind::EXPORT_POSITION, "EXPORT_POSITION"),
+            Self::ConvertImport { .. } => (kind::CONVERT_IMPORT, "CONVERT_IMPORT"),
+            Self::Run { .. } => (kind::RUN, "RUN"),
+            Self::Resolve { .. } => (kind::RESOLVE, "RESOLVE"),
         }
     }
 
@@ -182,19 +150,9 @@ impl Request {
                 put_u64(out, *id);
                 put_text(out, address)?;
             }
-            Self::ForceAssign { id, role } => {
-                put_u64(out, *id);
-                put_u64(out, role.code());
-                put_u64(out, MEMBERSHIP_FORCE);
-            }
-            Self::ForceRemove { id } => {
-                put_u64(out, *id);
-                put_u64(out, MEMBERSHIP_FORCE);
-            }
-            Self::Assign { id, role } => {
-                put_u64(out, *id);
-                put_u64(out, role.code());
-            }
+            Self::ForceAssign { id, role } => put_words(out, &[*id, role.code(), MEMBERSHIP_FORCE]),
+            Self::ForceRemove { id } => put_words(out, &[*id, MEMBERSHIP_FORCE]),
+            Self::Assign { id, role } => put_words(out, &[*id, role.code()]),
             Self::Dump { name }
             | Self::Export { name }
             | Self::DropDatabase { name }
@@ -216,10 +174,9 @@ impl Request {
                 let until_now = if *until_now { CHANGES_UNTIL_NOW } else { 0 };
                 let with_users = if *with_users { CHANGES_WITH_USERS } else { 0 };
                 put_u64(out, from | until_now | with_users);
-                put_u64(out, position.index);
-                put_u64(out, position.change);
-                put_names(out, tables)?;
-                put_names(out, columns)?;
+                put_words(out, &[position.index, position.change]);
+                put_texts(out, tables)?;
+                put_texts(out, columns)?;
             }
             Self::Cluster { format } => put_u64(out, format.code()),
             Self::Describe { format } => put_u64(out, *format),
@@ -231,8 +188,7 @@ impl Request {
                 replace,
             } => {
                 put_text(out, name)?;
-                put_u64(out, *page_size);
-                put_u64(out, *pages);
+                put_words(out, &[*page_size, *pages]);
                 put_u64(out, if *replace { IMPORT_REPLACE } else { 0 });
             }
             Self::ImportPages { first_page, pages } => {
@@ -250,18 +206,13 @@ impl Request {
             } => {
                 let skip = if *skip_unsupported { IMPORT_SKIP } else { 0 };
                 put_u64(out, skip | if *lossy { IMPORT_LOSSY } else { 0 });
-                put_names(out, without)?;
+                put_texts(out, without)?;
             }
             Self::PrepareImport { lossy, without } => {
                 put_u64(out, if *lossy { IMPORT_LOSSY } else { 0 });
-                put_names(out, without)?;
+                put_texts(out, without)?;
             }
         }
         Ok(())
     }
-}
-
-fn put_names(out: &mut BytesMut, names: &[String]) -> Result<(), WireError> {
-    put_u64(out, names.len() as u64);
-    names.iter().try_for_each(|name| put_text(out, name))
 }
