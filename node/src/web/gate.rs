@@ -7,11 +7,11 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker, ready};
 
 use ferrolite_socket::{Resetting, Socket};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
@@ -37,6 +37,8 @@ pub(crate) struct Gate {
     state: Option<Arc<Mutex<State>>>,
     /// See [`ferrolite_http::Server::serve_with_reset`].
     pub(super) reset: Arc<AtomicBool>,
+    /// Counts the bytes that are written.
+    written: Option<Arc<AtomicU64>>,
 }
 
 #[derive(Debug)]
@@ -82,15 +84,11 @@ impl State {
     }
 }
 
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock()
-}
-
 impl HttpCaller {
     /// The credentials of a request are being checked.
     pub(super) fn begin_check(&self) {
         if let Some(state) = &self.state {
-            let mut state = lock(state);
+            let mut state = state.lock();
             state.is_new = false;
             state.deadline = None;
         }
@@ -101,7 +99,7 @@ impl HttpCaller {
         let Some(state) = &self.state else {
             return;
         };
-        let mut state = lock(state);
+        let mut state = state.lock();
         let reader = state.reader.take();
         if has_rights {
             state.is_open = true;
@@ -123,6 +121,7 @@ impl Gate {
         received: &[u8],
         socket: Socket,
         caller: Caller,
+        written: Option<Arc<AtomicU64>>,
     ) -> (Self, HttpCaller) {
         let is_open = Subject::of_connection(Arc::clone(users), &caller).is_admitted();
         let state = (!is_open).then(|| {
@@ -135,8 +134,16 @@ impl Gate {
             socket,
             state: state.clone(),
             reset,
+            written,
         };
         (gate, HttpCaller { caller, state })
+    }
+
+    fn count(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if let (Poll::Ready(Ok(bytes)), Some(written)) = (&result, &self.written) {
+            written.fetch_add(*bytes as u64, Ordering::Relaxed);
+        }
+        result
     }
 
     fn poll_limited(
@@ -180,7 +187,7 @@ impl AsyncRead for Gate {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if let Some(shared) = self.state.clone() {
-            let mut state = lock(&shared);
+            let mut state = shared.lock();
             if !state.is_open {
                 return self.poll_limited(&mut state, context, buffer);
             }
@@ -196,7 +203,8 @@ impl AsyncWrite for Gate {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write(context, bytes)
+        let result = Pin::new(&mut self.socket).poll_write(context, bytes);
+        self.count(result)
     }
 
     fn poll_write_vectored(
@@ -204,7 +212,8 @@ impl AsyncWrite for Gate {
         context: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write_vectored(context, pieces)
+        let result = Pin::new(&mut self.socket).poll_write_vectored(context, pieces);
+        self.count(result)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -2,17 +2,13 @@
 //!
 //! The crate `ferrolite-http` implements the APIs and reaches the node through [`node_adapter::NodeAdapter`].
 //! [`session`] runs SQL in sessions that the [`pool`] keeps between requests. [`files`] transfers whole databases and
-//! [`changes`] serves the change feed. [`metrics`], [`counter_metrics`] and [`process`] provide Prometheus metrics, and
-//! [`overview`] the report for the status page.
+//! [`changes`] serves the change feed. [`metrics`] provides Prometheus metrics, and [`overview`] the report
+//! for the status page.
 
-#[cfg(feature = "backup")]
-mod backup;
 mod changes;
-mod counter_metrics;
 mod drain;
 mod files;
 mod gate;
-mod memory;
 mod metrics;
 mod missing_table;
 mod node_adapter;
@@ -20,17 +16,14 @@ mod overview;
 mod permit;
 mod pool;
 mod probe;
-mod process;
-mod progress;
-mod protection;
 mod readiness;
 mod rebuilds;
 mod replicas;
 mod session;
-mod webhook;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -40,7 +33,6 @@ use ferrolite_socket::Socket;
 use self::gate::Gate;
 use self::node_adapter::NodeAdapter;
 use self::overview::History;
-use self::progress::Written;
 use crate::context::Context;
 use crate::error::Error;
 use crate::peers::{Addresses, Connector, Identity};
@@ -90,7 +82,8 @@ pub(crate) struct Web {
     handle: Handle,
     users: Arc<Users>,
     history: Arc<History>,
-    written: Written,
+    /// The bytes written to all clients, by which the shutdown sees whether responses still make progress.
+    written: Arc<AtomicU64>,
 }
 
 impl fmt::Debug for Web {
@@ -119,7 +112,7 @@ impl Web {
             handle,
             users,
             history,
-            written: Written::default(),
+            written: Arc::default(),
         }
     }
 
@@ -131,15 +124,11 @@ impl Web {
 
     /// Serves a connection until it closes. `received` holds the bytes that were already read.
     pub(crate) async fn serve(&self, received: Bytes, socket: Socket, caller: Caller) {
-        let (stream, caller) = Gate::new(&self.users, &received, socket, caller);
+        // Refusals during the shutdown are no progress. Clients that keep reconnecting would prolong it forever.
+        let written = (!self.server.is_ending()).then(|| Arc::clone(&self.written));
+        let (stream, caller) = Gate::new(&self.users, &received, socket, caller, written);
         let _present = self.handle.store.counters.http.enter();
         let reset = Arc::clone(&stream.reset);
-        // Refusals during the shutdown are no progress. Clients that keep reconnecting would prolong it forever.
-        let stream = if self.server.is_ending() {
-            Written::default().on(stream)
-        } else {
-            self.written.on(stream)
-        };
         self.server
             .serve_with_reset(received, stream, caller, reset)
             .await;
@@ -161,7 +150,7 @@ impl Web {
     /// Shuts down gracefully, within the limits of [`drain::wait`]. Returns whether all responses and queued writes have finished.
     pub(crate) async fn end(&self, idle_timeout: Duration) -> bool {
         let sample = || drain::Sample {
-            response_bytes: self.written.bytes(),
+            response_bytes: self.written.load(Ordering::Relaxed),
             queued_requests: self.server.queued_requests(),
             has_leader: self.handle.status().leader.is_some(),
         };

@@ -20,7 +20,7 @@ use super::overview::History;
 use super::pool::Pool;
 use super::replicas::Replicas;
 use super::session::{WebSession, check_name, http_failure};
-use super::{Parts, changes, counter_metrics, files, metrics, permit, process, readiness, webhook};
+use super::{Parts, changes, files, metrics, permit, readiness};
 use crate::context::Context;
 use crate::error::Error;
 use crate::peers::Watched;
@@ -336,18 +336,7 @@ impl Node for NodeAdapter {
     }
 
     fn metrics(&self) -> Vec<Family> {
-        let mut families = metrics::families(self.context(), self.started);
-        families.extend(counter_metrics::families(self.handle(), &self.history));
-        families.extend(super::memory::families(&self.handle().store.memory.account));
-        families.extend(process::families());
-        families.extend(webhook::families(self.handle()));
-        families.extend(super::protection::families(self.context()));
-        families.push(self.context().handle.store.counters.statements.conflicts());
-        #[cfg(feature = "backup")]
-        if let Some(backup) = &self.context().backup {
-            families.extend(super::backup::families(backup));
-        }
-        families
+        metrics::families(self.context(), &self.history, self.started)
     }
 
     async fn readable(
@@ -372,7 +361,7 @@ impl Node for NodeAdapter {
     }
 
     fn protection(&self) -> ferrolite_http::Protection {
-        super::protection::report(self.context())
+        super::overview::protection(self.context())
     }
 
     fn statements(&self) -> Vec<StatementStats> {

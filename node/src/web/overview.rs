@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus::{NodeId, Role};
 use ferrolite_http::{
-    AttachedActivity, Database, Disk, Load, Report, RoundTrip, Status, Times, Transaction, Warning,
+    AttachedActivity, BackupState, Database, Disk, Load, Protection, Report, RoundTrip, Status,
+    Times, Transaction, Warning,
 };
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -362,6 +363,20 @@ const ADVICE: &[(&str, &str)] = &[
         "The application should commit before it waits for other work.",
     ),
 ];
+
+/// The [health of the backup](crate::backup_health) and the [missing settings](crate::settings_record).
+pub(super) fn protection(context: &Context) -> Protection {
+    let mut protection = Protection::default();
+    let missing = context.settings.missing_names().into_iter();
+    protection.missing_settings = missing.map(str::to_owned).collect();
+    protection.backup = context.backup_health.assess().map(|assessment| {
+        let mut backup = BackupState::default();
+        backup.behind_seconds = assessment.behind.as_secs();
+        backup.stopped = assessment.stop.map(|stop| stop.to_string());
+        backup
+    });
+    protection
+}
 
 #[cfg(test)]
 mod tests {
