@@ -114,6 +114,8 @@ mod metrics;
 #[cfg_attr(not(feature = "tls"), path = "certificates/disabled.rs")]
 mod certificates;
 
+mod record_file;
+
 mod settings_record;
 
 mod storage;

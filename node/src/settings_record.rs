@@ -9,11 +9,12 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use ferrolite_wal::backend::{Backend, read_exact_at};
+use ferrolite_wal::backend::Backend;
 use parking_lot::Mutex;
 
+use crate::record_file;
+
 const FILE: &str = "settings";
-const NEW: &str = "settings.new";
 const MAGIC: &[u8; 8] = b"FRLTSETS";
 const VERSION: u32 = 1;
 const MAX_BYTES: u64 = 1 << 20;
@@ -57,25 +58,11 @@ pub(crate) struct Record {
 impl Record {
     /// Reads the file. A directory without one has an empty record.
     pub(crate) fn read(directory: &dyn Backend) -> io::Result<Self> {
-        let file = match directory.open(FILE, false) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
-            opened => opened?,
+        let Some(bytes) = record_file::read(directory, FILE, MAX_BYTES)? else {
+            return Ok(Self::default());
         };
-        let len = usize::try_from(file.len()?.min(MAX_BYTES)).map_err(io::Error::other)?;
-        let mut bytes = vec![0; len];
-        read_exact_at(&*file, 0, &mut bytes)?;
         let invalid = "the file `settings` is corrupt, or a newer version wrote it";
         Self::decode(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, invalid))
-    }
-
-    /// Replaces the file; durable on return.
-    fn write(&self, directory: &dyn Backend) -> io::Result<()> {
-        let file = directory.open(NEW, true)?;
-        file.set_len(0)?;
-        file.write_at(0, &self.encode())?;
-        file.sync()?;
-        directory.rename(NEW, FILE)?;
-        directory.sync()
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -92,16 +79,12 @@ impl Record {
                 bytes.put_slice(argument.as_bytes());
             }
         }
-        bytes.put_u32_le(crc32fast::hash(&bytes));
-        bytes
+        record_file::seal(bytes)
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let (covered, checksum) = bytes.split_last_chunk()?;
-        let mut rest = covered.strip_prefix(MAGIC)?;
-        if u32::from_le_bytes(*checksum) != crc32fast::hash(covered)
-            || rest.try_get_u32_le().ok()? != VERSION
-        {
+        let mut rest = record_file::unseal(bytes)?.strip_prefix(MAGIC)?;
+        if rest.try_get_u32_le().ok()? != VERSION {
             return None;
         }
         let stopped_at = rest.try_get_u64_le().ok()?;
@@ -202,7 +185,7 @@ impl SettingsRecord {
 }
 
 fn save(record: &Record, directory: &dyn Backend) {
-    if let Err(error) = record.write(directory) {
+    if let Err(error) = record_file::replace(directory, FILE, &record.encode()) {
         log::warn!(error:%; "cannot record the TLS and backup settings in the data directory");
     }
 }

@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 
 use super::live::{LiveDatabase, Registry};
 use crate::messages::upgraded::{MAX_NODES, UpgradedNodes};
+use crate::record_file;
 
 const FILE: &str = "upgraded";
 const MAGIC: &[u8] = b"FRLTUPGR";
@@ -141,30 +142,21 @@ impl UpgradeGate {
     pub(crate) fn save(&self, directory: &dyn Backend) -> std::io::Result<()> {
         let _saving = self.saving.lock();
         let nodes = UpgradedNodes(self.state.lock().upgraded.iter().copied().collect());
-        let bytes = encode(&nodes);
-        let file = directory.open(FILE, true)?;
-        file.write_at(0, &bytes)?;
-        file.set_len(bytes.len() as u64)
+        record_file::write_hint(directory, FILE, &encode(&nodes))
     }
 }
 
 fn load(directory: &dyn Backend) -> Option<UpgradedNodes> {
-    let file = directory.open(FILE, false).ok()?;
-    let mut bytes = vec![0; (MAX_NODES + 1) * 16];
-    let len = file.read_at(0, &mut bytes).ok()?;
-    decode(bytes.get(..len)?)
+    let bytes = record_file::read_hint(directory, FILE, (MAX_NODES + 1) * 16)?;
+    decode(&bytes)
 }
 
 fn encode(nodes: &UpgradedNodes) -> Vec<u8> {
-    let mut bytes = [MAGIC, &nodes.encode()].concat();
-    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
-    bytes
+    record_file::seal([MAGIC, &nodes.encode()].concat())
 }
 
 fn decode(bytes: &[u8]) -> Option<UpgradedNodes> {
-    let (content, checksum) = bytes.split_last_chunk()?;
-    let is_intact = crc32fast::hash(content) == u32::from_le_bytes(*checksum);
-    UpgradedNodes::decode(content.strip_prefix(MAGIC)?).filter(|_| is_intact)
+    UpgradedNodes::decode(record_file::unseal(bytes)?.strip_prefix(MAGIC)?)
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use ferrolite_wal::backend::Backend;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::record_file;
 use crate::storage::store::Store;
 
 const FILE: &str = "commit-times";
@@ -130,14 +131,8 @@ impl CommitTimes {
     /// Loads the file. Returns an empty set if it is corrupt or missing.
     pub(crate) fn read(directory: &dyn Backend) -> Self {
         let times = Self::default();
-        let read = || -> io::Result<Vec<u8>> {
-            let file = directory.open(FILE, false)?;
-            let mut bytes = vec![0; HEAD_BYTES + MAX_PERSISTED * NOTE_BYTES + 4];
-            let len = file.read_at(0, &mut bytes)?;
-            bytes.truncate(len);
-            Ok(bytes)
-        };
-        let notes = read().ok().and_then(|bytes| decode(&bytes));
+        let max_bytes = HEAD_BYTES + MAX_PERSISTED * NOTE_BYTES + 4;
+        let notes = record_file::read_hint(directory, FILE, max_bytes).and_then(|it| decode(&it));
         for (index, time) in notes.unwrap_or_default() {
             times.push(index, time, None);
         }
@@ -166,8 +161,7 @@ fn encode(newest_first: &[(Index, u64)]) -> Vec<u8> {
         bytes.put_u64_le(*index);
         bytes.put_u64_le(*time);
     }
-    bytes.put_u32_le(crc32fast::hash(&bytes));
-    bytes
+    record_file::seal(bytes)
 }
 
 fn decode(bytes: &[u8]) -> Option<Vec<(Index, u64)>> {
@@ -177,10 +171,7 @@ fn decode(bytes: &[u8]) -> Option<Vec<(Index, u64)>> {
     if version != VERSION || count > MAX_PERSISTED {
         return None;
     }
-    let (covered, mut sum) = bytes.split_at_checked(HEAD_BYTES + count * NOTE_BYTES)?;
-    if sum.try_get_u32_le().ok()? != crc32fast::hash(covered) {
-        return None;
-    }
+    let covered = record_file::unseal(bytes.get(..HEAD_BYTES + count * NOTE_BYTES + 4)?)?;
     let mut notes = covered.get(HEAD_BYTES..)?;
     let note = || Some((notes.try_get_u64_le().ok()?, notes.try_get_u64_le().ok()?));
     std::iter::repeat_with(note).take(count).collect()

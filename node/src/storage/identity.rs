@@ -156,7 +156,8 @@ pub(crate) fn role_policy(root: &dyn Backend, asked: RolePolicy) -> Result<RoleP
     Ok(asked.max(recorded))
 }
 
-fn damaged(file: &str) -> ferrolite_wal::Error {
+/// The error for a file that cannot be decoded.
+pub(super) fn damaged(file: &str) -> ferrolite_wal::Error {
     ferrolite_wal::Error::Damaged {
         file: file.to_owned(),
         offset: 0,

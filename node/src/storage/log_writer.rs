@@ -15,6 +15,7 @@ use ferrolite_wal::Record;
 use tokio::time::Instant;
 
 use crate::error::Error;
+use crate::record_file;
 use crate::storage::snapshot::Install;
 use crate::storage::store::Store;
 use crate::storage::{Completions, DISK_FULL_RETRY_DELAY, Next};
@@ -249,11 +250,7 @@ fn write(
                 }
             }
             Work::Hint { file, bytes } => {
-                let written = store.directory().open(file, true).and_then(|opened| {
-                    opened.write_at(0, &bytes)?;
-                    opened.set_len(bytes.len() as u64)
-                });
-                if let Err(error) = written {
+                if let Err(error) = record_file::write_hint(store.directory(), file, &bytes) {
                     log::debug!(file, error:%; "cannot write an optional file");
                 }
             }

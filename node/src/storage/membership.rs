@@ -9,14 +9,14 @@
 //! the list, as postcard encodes it: (index, the configuration as the consensus encodes it) each
 //! ```
 
-use bytes::{Buf, BufMut};
 use ferrolite_consensus::{Configuration, Index};
-use ferrolite_wal::backend::{Backend, read_exact_at};
+use ferrolite_wal::backend::Backend;
 
+use super::identity::damaged;
 use crate::error::Error;
+use crate::record_file;
 
 const FILE: &str = "membership";
-const NEW: &str = "membership.new";
 const MAGIC: &[u8; 8] = b"FRLTMEMB";
 const VERSION: u32 = 1;
 
@@ -30,27 +30,11 @@ pub(crate) fn save(directory: &dyn Backend, known: &[(Index, Configuration)]) ->
         .iter()
         .map(|(index, configuration)| (*index, configuration.encode().to_vec()))
         .collect();
-    let body = postcard::to_allocvec(&list).map_err(|error| {
-        Error::io(
-            "saving the cluster membership",
-            std::io::Error::other(error),
-        )
-    })?;
-    let mut out = Vec::with_capacity(body.len() + 16);
-    out.put_slice(MAGIC);
-    out.put_u32_le(VERSION);
-    out.put_u32_le(crc32fast::hash(&body));
-    out.put_slice(&body);
-    let write = || -> std::io::Result<()> {
-        let file = directory.open(NEW, true)?;
-        // Discard the leftovers of an earlier attempt.
-        file.set_len(0)?;
-        file.write_at(0, &out)?;
-        file.sync()?;
-        directory.rename(NEW, FILE)?;
-        directory.sync()
-    };
-    write().map_err(|error| Error::io("saving the cluster membership", error))
+    let body = postcard::to_allocvec(&list).map_err(std::io::Error::other);
+    let bytes = body.map(|body| record_file::frame(MAGIC, VERSION, &body));
+    bytes
+        .and_then(|bytes| record_file::replace(directory, FILE, &bytes))
+        .map_err(|error| Error::io("saving the cluster membership", error))
 }
 
 /// Saves the configurations unless the file already has them, so that the log can be compacted on a completely full
@@ -65,38 +49,17 @@ pub(crate) fn keep(directory: &dyn Backend, known: &[(Index, Configuration)]) ->
 
 /// Loads what [`save`] wrote last; empty if there is no file.
 pub(crate) fn load(directory: &dyn Backend) -> Result<Vec<(Index, Configuration)>, Error> {
-    let read = || -> std::io::Result<Option<Vec<u8>>> {
-        let file = match directory.open(FILE, false) {
-            Ok(file) => file,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        let mut bytes = vec![0; usize::try_from(file.len()?).map_err(std::io::Error::other)?];
-        read_exact_at(&*file, 0, &mut bytes)?;
-        Ok(Some(bytes))
-    };
-    let read = read().map_err(|error| Error::io("reading the cluster membership", error))?;
+    let read = record_file::read(directory, FILE, u64::MAX);
+    let read = read.map_err(|error| Error::io("reading the cluster membership", error))?;
     let Some(bytes) = read else {
         return Ok(Vec::new());
     };
-    decode(&bytes).ok_or_else(|| {
-        ferrolite_wal::Error::Damaged {
-            file: FILE.to_owned(),
-            offset: 0,
-            index: None,
-            term: None,
-        }
-        .into()
-    })
+    decode(&bytes).ok_or_else(|| damaged(FILE).into())
 }
 
 fn decode(bytes: &[u8]) -> Option<Vec<(Index, Configuration)>> {
-    let mut rest = bytes.strip_prefix(MAGIC)?;
-    let (version, crc) = (rest.try_get_u32_le().ok()?, rest.try_get_u32_le().ok()?);
-    if version != VERSION || crc != crc32fast::hash(rest) {
-        return None;
-    }
-    let (list, rest): (Vec<(Index, Vec<u8>)>, _) = postcard::take_from_bytes(rest).ok()?;
+    let body = record_file::unframe(MAGIC, VERSION, bytes)?;
+    let (list, rest): (Vec<(Index, Vec<u8>)>, _) = postcard::take_from_bytes(body).ok()?;
     let known: Option<Vec<_>> = list
         .into_iter()
         .map(|(index, bytes)| Some((index, Configuration::decode(&bytes).ok()?)))

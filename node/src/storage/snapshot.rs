@@ -28,16 +28,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 use ferrolite_consensus::{Configuration, Index, NodeId, Position, SnapshotMeta};
 use ferrolite_pager::snapshot::DatabaseFiles;
 use ferrolite_pager::{Directory, PageFile, PendingInstall, SnapshotSink, SnapshotSource};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::identity::damaged;
 use crate::buffers::Buffers;
 use crate::error::Error;
 use crate::log_throttle::LogThrottle;
+use crate::record_file;
 use crate::storage::membership;
 use crate::storage::proof::chain::Chain;
 use crate::storage::store::Store;
@@ -45,7 +47,6 @@ use crate::storage::store::Store;
 pub(crate) use self::copy::{CopiedChunk, CopyChunk};
 
 const TRAILER_MAGIC: &[u8; 8] = b"FRLTSNAP";
-const TRAILER_BYTES: usize = 20;
 /// Maximum number of snapshots sent concurrently. The oldest is dropped first.
 const MAX_SENDING: usize = 4;
 
@@ -183,18 +184,19 @@ impl Snapshots {
         if offset > sending.source.len() {
             return Ok(None);
         }
+        let chunk = |data, done| ChunkRead {
+            token,
+            id,
+            index,
+            offset,
+            data,
+            done,
+        };
         if offset == sending.source.len() {
             // The pages of a file that was lost during the transfer were sent as zeros.
             self.store.prove_for_snapshot()?;
             let data = last_chunk(self.store.mark.target());
-            return Ok(Some(ChunkRead {
-                token,
-                id,
-                index,
-                offset,
-                data,
-                done: true,
-            }));
+            return Ok(Some(chunk(data, true)));
         }
         let max = usize::try_from(max_bytes).unwrap_or(usize::MAX);
         let mut data = self.buffers.take(max);
@@ -205,14 +207,7 @@ impl Snapshots {
                 return Err(Error::io("reading a database file for a snapshot", error));
             }
         }
-        Ok(Some(ChunkRead {
-            token,
-            id,
-            index,
-            offset,
-            data: self.buffers.lend(data),
-            done: false,
-        }))
+        Ok(Some(chunk(self.buffers.lend(data), false)))
     }
 
     /// Begins a snapshot of the pages changed since the entry `base`, or of all pages. The backup is peer 0.
@@ -371,19 +366,12 @@ pub(crate) fn discard(incoming: &Directory) -> Result<(), Error> {
 
 /// The trailer of a stream whose pages may be as new as the entry `newest`.
 pub(crate) fn last_chunk(newest: Index) -> Bytes {
-    let mut trailer = Vec::with_capacity(TRAILER_BYTES);
-    trailer.put_slice(TRAILER_MAGIC);
-    trailer.put_u64_le(newest);
-    trailer.put_u32_le(crc32fast::hash(&trailer));
-    trailer.into()
+    record_file::seal([*TRAILER_MAGIC, newest.to_le_bytes()].concat()).into()
 }
 
-fn trailer(mut bytes: &[u8]) -> Option<Index> {
-    let checked = bytes.get(..16)?;
-    let crc = crc32fast::hash(checked);
-    bytes = bytes.strip_prefix(TRAILER_MAGIC)?;
-    let newest = bytes.try_get_u64_le().ok()?;
-    (bytes.try_get_u32_le().ok()? == crc && bytes.is_empty()).then_some(newest)
+fn trailer(bytes: &[u8]) -> Option<Index> {
+    let newest = record_file::unseal(bytes)?.strip_prefix(TRAILER_MAGIC)?;
+    Some(Index::from_le_bytes(newest.try_into().ok()?))
 }
 
 /// The record of a snapshot that will be installed.
@@ -453,12 +441,8 @@ impl Install {
         let Some(pending) = ferrolite_pager::pending_install_in(&store.incoming)? else {
             return Ok(None);
         };
-        let note = Note::decode(pending.meta()).ok_or_else(|| ferrolite_wal::Error::Damaged {
-            file: store.incoming.path().display().to_string(),
-            offset: 0,
-            index: None,
-            term: None,
-        })?;
+        let note = Note::decode(pending.meta())
+            .ok_or_else(|| damaged(&store.incoming.path().display().to_string()))?;
         Ok(Some(Self { pending, note }))
     }
 

@@ -8,12 +8,13 @@
 
 use std::io;
 
-use bytes::{Buf, BufMut};
+use bytes::Buf;
 use ferrolite_consensus::{Configuration, NodeId, Role};
-use ferrolite_wal::backend::{Backend, read_exact_at};
+use ferrolite_wal::backend::Backend;
+
+use crate::record_file;
 
 const FILE: &str = "spare";
-const NEW: &str = "spare.new";
 const MAGIC: &[u8; 8] = b"FRLTSPAR";
 const VERSION: u32 = 1;
 const MAX_BYTES: u64 = 4 << 20;
@@ -32,13 +33,9 @@ impl Record {
     }
 
     pub(super) fn read(directory: &dyn Backend) -> io::Result<Option<Self>> {
-        let file = match directory.open(FILE, false) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            opened => opened?,
+        let Some(bytes) = record_file::read(directory, FILE, MAX_BYTES)? else {
+            return Ok(None);
         };
-        let len = usize::try_from(file.len()?.min(MAX_BYTES)).map_err(io::Error::other)?;
-        let mut bytes = vec![0; len];
-        read_exact_at(&*file, 0, &mut bytes)?;
         let invalid = "the file `spare` is corrupt, or a newer version wrote it";
         let record = Self::decode(&bytes).map(Some);
         record.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, invalid))
@@ -46,37 +43,23 @@ impl Record {
 
     /// Replaces or removes the file; durable on return.
     pub(super) fn write(record: Option<&Self>, directory: &dyn Backend) -> io::Result<()> {
-        match record {
-            Some(record) => {
-                let file = directory.open(NEW, true)?;
-                file.set_len(0)?;
-                file.write_at(0, &record.encode())?;
-                file.sync()?;
-                directory.rename(NEW, FILE)?;
-            }
-            None => match directory.remove(FILE) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                removed => removed?,
-            },
+        if let Some(record) = record {
+            return record_file::replace(directory, FILE, &record.encode());
+        }
+        match directory.remove(FILE) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            removed => removed?,
         }
         directory.sync()
     }
 
     fn encode(&self) -> Vec<u8> {
         let body = [&[u8::from(self.has_users)], &self.members.encode()[..]].concat();
-        let mut out = MAGIC.to_vec();
-        out.put_u32_le(VERSION);
-        out.put_u32_le(crc32fast::hash(&body));
-        out.put_slice(&body);
-        out
+        record_file::frame(MAGIC, VERSION, &body)
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut rest = bytes.strip_prefix(MAGIC)?;
-        let (version, crc) = (rest.try_get_u32_le().ok()?, rest.try_get_u32_le().ok()?);
-        if version != VERSION || crc != crc32fast::hash(rest) {
-            return None;
-        }
+        let mut rest = record_file::unframe(MAGIC, VERSION, bytes)?;
         Some(Self {
             has_users: rest.try_get_u8().ok()? != 0,
             members: Configuration::decode(rest).ok()?,

@@ -11,6 +11,7 @@ use ferrolite_consensus::{ClusterId, Position};
 use ferrolite_wal::backend::Backend;
 
 use crate::messages::history::{positions, put_positions};
+use crate::record_file;
 
 pub(in crate::replica) const FILE: &str = "terms";
 const HEAD: &[u8; 12] = b"FRLTTERM\x01\0\0\0";
@@ -23,33 +24,21 @@ pub(in crate::replica) struct Terms(Vec<Position>);
 
 impl Terms {
     pub(in crate::replica) fn load(directory: &dyn Backend, cluster: ClusterId) -> Self {
-        let read = || {
-            let mut bytes = vec![0; 32 + MAX_POSITIONS * 16];
-            let len = directory
-                .open(FILE, false)
-                .ok()?
-                .read_at(0, &mut bytes)
-                .ok()?;
-            Self::decode(bytes.get(..len)?, cluster)
-        };
-        read().unwrap_or_default()
+        let bytes = record_file::read_hint(directory, FILE, 32 + MAX_POSITIONS * 16);
+        let terms = bytes.and_then(|bytes| Self::decode(&bytes, cluster));
+        terms.unwrap_or_default()
     }
 
     fn decode(bytes: &[u8], cluster: ClusterId) -> Option<Self> {
-        let (content, checksum) = bytes.split_last_chunk()?;
-        let rest = content
-            .strip_prefix(HEAD)?
-            .strip_prefix(&cluster.to_le_bytes())?;
-        let is_intact = crc32fast::hash(content) == u32::from_le_bytes(*checksum);
-        positions(rest).filter(|_| is_intact).map(Self)
+        let content = record_file::unseal(bytes)?.strip_prefix(HEAD)?;
+        positions(content.strip_prefix(&cluster.to_le_bytes())?).map(Self)
     }
 
     pub(in crate::replica) fn encode(&self, cluster: ClusterId) -> Vec<u8> {
         let mut bytes = HEAD.to_vec();
         bytes.put_u128_le(cluster);
         put_positions(&mut bytes, &self.0);
-        bytes.put_u32_le(crc32fast::hash(&bytes));
-        bytes
+        record_file::seal(bytes)
     }
 
     pub(in crate::replica) fn last(&self) -> Position {
