@@ -4,7 +4,6 @@ pub(crate) mod shutdown;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
 use ferrolite_wal::backend::Backend;
 
@@ -13,6 +12,8 @@ use crate::backup::progress::Progress;
 use crate::backup_health::BackupHealth;
 use crate::certificates::Certificates;
 use crate::environment::encryption::Encryption;
+use crate::options::Options;
+use crate::peers::Peering;
 use crate::replica::handle::Handle;
 use crate::sessions::functions::Relay;
 use crate::settings_record::SettingsRecord;
@@ -22,14 +23,8 @@ use crate::users::Users;
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) handle: Handle,
-    pub(crate) max_body_bytes: u64,
-    pub(crate) busy_timeout: Duration,
-    /// Timeout for a client that is idle in a transaction. Zero means no limit.
-    pub(crate) idle_transaction: Duration,
-    /// Timeout for an idle client that holds the write lock while others wait for it. Zero means no separate limit.
-    pub(crate) idle_writer: Duration,
-    pub(crate) heartbeat: Duration,
-    pub(crate) failure_domain: u64,
+    pub(crate) peering: Arc<Peering>,
+    pub(crate) options: Options,
     /// Whether the node is a [permanent non-voter](crate::NodeBuilder::non_voter).
     pub(crate) is_non_voter: bool,
     pub(crate) weight: AtomicU64,
@@ -37,12 +32,9 @@ pub(crate) struct Context {
     pub(crate) requests: AtomicU64,
     pub(crate) shutdown: Shutdown,
     pub(crate) relay: Option<Relay>,
-    pub(crate) page_size: u32,
-    pub(crate) dqlite_parameters: bool,
     pub(crate) certificates: Option<Arc<Certificates>>,
     /// The keys of an encrypted node, and its data directory without the layer.
     pub(crate) encryption: Option<(Encryption, Arc<dyn Backend>)>,
-    pub(crate) has_plain_backup: bool,
     pub(crate) users: Arc<Users>,
     /// The backup status, if a backup is configured.
     pub(crate) backup: Option<Arc<Progress>>,

@@ -146,10 +146,7 @@ impl Shipper {
 
     /// Returns whether entries could be read.
     async fn upload_next(&self, leading: &LeaderState) -> Result<bool, Interruption> {
-        let (committed, term) = {
-            let status = self.handle.status.borrow();
-            (status.committed, status.term)
-        };
+        let (committed, term) = self.handle.with_status(|it| (it.committed, it.term));
         let times = Times::Recorded {
             previous: leading.chain().time,
             now: self.now(),

@@ -142,7 +142,7 @@ impl BackupHealth {
     }
 
     fn has_member_with_backup(&self, status: &Status) -> bool {
-        let mut members = status.configuration.iter().flat_map(|it| it.members());
+        let mut members = status.members().iter();
         members.any(|member| self.handle.freshness.has_capability(member.id, HAS_BACKUP))
     }
 

@@ -42,10 +42,8 @@ impl LagCheck {
     /// Called at least once a second while the feed has nothing to report.
     pub(super) fn check(&mut self, handle: &Handle) -> Result<(), Failure> {
         let now = Instant::now();
-        let (has_leader, leads, applied) = {
-            let status = handle.status.borrow();
-            (status.leader.is_some(), status.leads, status.applied)
-        };
+        let (has_leader, leads, applied) =
+            handle.with_status(|it| (it.leader.is_some(), it.leads, it.applied));
         if has_leader {
             self.led = now;
         } else if now - self.led >= MAX_LEADERLESS {

@@ -5,7 +5,6 @@
 //! release does not support this, and is contacted as a client.
 
 use std::fmt::Display;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -21,7 +20,7 @@ use tokio::time::timeout;
 
 use super::{Batch, Feed, Filter, Subscription};
 use crate::messages::SUPPORTS_FEED_HISTORY;
-use crate::peers::{Addresses, Connector, Inbound, Watched};
+use crate::peers::{Inbound, Peering, Watched};
 use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
 
@@ -31,13 +30,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REQUEST_BYTES: u64 = 4 << 10;
 /// A message holds at least one row, before and after.
 const MAX_RESPONSE_BYTES: u64 = 4 << 30;
-
-/// Connects to the other members.
-#[derive(Debug, Clone)]
-pub(crate) struct Members {
-    pub(crate) calls: Arc<Connector>,
-    pub(crate) addresses: Arc<Addresses>,
-}
 
 /// The feed of another node.
 pub(super) struct Remote {
@@ -75,21 +67,13 @@ async fn receive(
 impl Remote {
     /// Requests the changes of a database from a member.
     pub(super) async fn open(
-        handle: &Handle,
-        members: &Members,
+        peering: &Peering,
         member: NodeId,
         subscription: Subscription,
     ) -> Result<Self, Failure> {
-        let status = handle.status();
-        let known = status
-            .configuration
-            .as_ref()
-            .and_then(|it| it.member(member));
-        let address = members
-            .addresses
-            .find(member, known.map(|it| it.address.as_str()));
+        let (handle, address) = (&peering.handle, peering.address_of(member));
         let address = address.ok_or_else(|| broken("its address is unknown"))?;
-        let opened = timeout(READ_TIMEOUT, members.calls.open_watched(&address)).await;
+        let opened = timeout(READ_TIMEOUT, peering.calls.open_watched(&address)).await;
         let mut remote = Self {
             stream: opened.map_err(|_| broken("timed out"))?.map_err(broken)?,
             received: BytesMut::new(),

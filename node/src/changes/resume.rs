@@ -16,10 +16,7 @@ pub(super) async fn check(handle: &Handle, from: FullPosition) -> Result<(), Fai
         return Err(leaderless());
     }
     let index = from.position.index;
-    let (leads, last) = {
-        let status = handle.status.borrow();
-        (status.leads, status.last)
-    };
+    let (leads, last) = handle.with_status(|it| (it.leads, it.last));
     if !leads && handle.role() == Some(Role::Spare) {
         let message = "this node is a spare and receives no changes; use another node";
         return Err(Failure::new(ErrorCode::RANGE_CHANGES, message));

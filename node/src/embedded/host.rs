@@ -13,7 +13,6 @@ use tokio::sync::watch;
 use super::task::SharedTask;
 use crate::context::Context;
 use crate::gateway;
-use crate::peers::Connector;
 use crate::replica::event::Status;
 use crate::sessions::functions::SessionFunctions;
 
@@ -24,7 +23,6 @@ pub(crate) struct Endpoint {
     pub(crate) context: Arc<Context>,
     pub(crate) heartbeats: Arc<gateway::HeartbeatSenders>,
     pub(crate) runtime: tokio::runtime::Handle,
-    pub(crate) connector: Arc<Connector>,
 }
 
 /// The node as its embedded clients see it.
@@ -56,8 +54,10 @@ impl Host for NodeHost {
     fn servers(&self) -> Vec<String> {
         let status = self.status.borrow();
         let leader = status.leader.iter().map(|(_, address)| address);
-        let members = status.configuration.iter().flat_map(|all| all.members());
-        let others = members.filter(|member| member.id != self.id);
+        let others = status
+            .members()
+            .iter()
+            .filter(|member| member.id != self.id);
         let known = leader
             .chain([&self.address])
             .chain(others.map(|member| &member.address))
@@ -67,7 +67,7 @@ impl Host for NodeHost {
 
     fn replica(&self) -> Option<&str> {
         let status = self.status.borrow();
-        let role = status.configuration.as_ref()?.member(self.id)?.role;
+        let role = status.member(self.id)?.role;
         let is_running = status.halted.is_none() && !self.has_stopped();
         (is_running && role != Role::Spare).then_some(&self.address)
     }
@@ -88,7 +88,7 @@ impl Host for NodeHost {
                     let stream = endpoint.connect_in_memory(self.functions.clone());
                     return Ok(Transport::Memory(stream));
                 }
-                Some(endpoint) => Arc::clone(&endpoint.connector),
+                Some(endpoint) => Arc::clone(&endpoint.context.peering.calls),
             };
             Ok(connector.open_within(address, timeout).await?.into())
         })

@@ -45,7 +45,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Connection {
     pub(super) async fn administer(&mut self, request: Request) -> Result<Response, Failure> {
-        let handle = &self.context.handle;
+        let (handle, options) = (&self.context.handle, &self.context.options);
         let is_forced = matches!(
             request,
             Request::ForceAssign { .. } | Request::ForceRemove { .. }
@@ -59,12 +59,12 @@ impl Connection {
                 }
             }
             Request::Client { .. } => Response::Welcome {
-                heartbeat_timeout_ms: u64::try_from(self.context.heartbeat.as_millis())
+                heartbeat_timeout_ms: u64::try_from(options.heartbeat().as_millis())
                     .unwrap_or(u64::MAX),
             },
             Request::Cluster { format } => self.cluster(format).await,
             Request::Describe { format: 0 } => Response::Metadata {
-                failure_domain: self.context.failure_domain,
+                failure_domain: options.failure_domain,
                 weight: self.context.weight.load(Ordering::Relaxed),
             },
             Request::Describe { format } => {
@@ -80,13 +80,11 @@ impl Connection {
             }
             Request::Add { id, address } => {
                 check_member(id, &address)?;
-                if let Err(fault) = handle.check_address(&address) {
-                    // A member may join again under the address that it has.
-                    let members = handle.status().configuration;
-                    let known = members.as_ref().and_then(|members| members.member(id));
-                    if known.is_none_or(|known| known.address != address) {
-                        return Err(Failure::new(ErrorCode::MISUSE, fault));
-                    }
+                // A member may join again under the address that it has.
+                if let Err(fault) = handle.check_address(&address)
+                    && handle.address_of(id).as_ref() != Some(&address)
+                {
+                    return Err(Failure::new(ErrorCode::MISUSE, fault));
                 }
                 self.change(Change::Add(Member::new(id, Role::Spare, address)), false)
                     .await?;
@@ -102,11 +100,7 @@ impl Connection {
                 Response::Empty
             }
             Request::Transfer { id } => {
-                let already = {
-                    let status = handle.status();
-                    status.leads && status.leader.is_some_and(|(leader, _)| leader == id)
-                };
-                if !already {
+                if !handle.with_status(|it| it.leads && it.leader_id() == Some(id)) {
                     handle.transfer((id != 0).then_some(id)).await?;
                 }
                 Response::Empty
@@ -240,7 +234,7 @@ impl Connection {
         {
             state.insert(
                 "encryption".to_owned(),
-                encryption.to_json(self.context.has_plain_backup),
+                encryption.to_json(self.context.options.has_plain_backup()),
             );
         }
         if let (Some(state), Some(fault)) =

@@ -34,7 +34,8 @@ impl Connection {
             replica_histories::end(handle, name).await?;
             Ok(handle.delete_database(name.clone(), user.clone()).await?)
         };
-        retry_while_busy(Instant::now() + self.context.busy_timeout, delete).await?;
+        let deadline = Instant::now() + self.context.options.busy_timeout;
+        retry_while_busy(deadline, delete).await?;
         Ok(Response::Empty)
     }
 

@@ -24,7 +24,7 @@ impl PageSink for ExportSink<'_> {
     async fn take(&mut self, pages: Pages) -> Result<(), Failure> {
         let out = &mut self.connection.out;
         out.push(&Response::ExportPages {
-            page_size: u64::from(self.connection.context.page_size),
+            page_size: u64::from(self.connection.context.options.page_size),
             total_pages: u64::from(pages.total),
             first_page: u64::from(pages.first),
             more: pages.has_more,
@@ -76,11 +76,11 @@ impl Connection {
         let context = &self.context;
         if let Some(staleness) = staleness {
             let interrupts = Arc::clone(&self.interrupts);
-            let (handle, busy_timeout) = (&context.handle, context.busy_timeout);
+            let (handle, busy_timeout) = (&context.handle, context.options.busy_timeout);
             return Export::stale(handle, name, staleness, busy_timeout, interrupts).await;
         }
         self.wait_until_serving().await?;
-        Export::newest(&context.handle, name, context.busy_timeout).await
+        Export::newest(&context.handle, name, context.options.busy_timeout).await
     }
 
     pub(super) async fn export(&mut self, name: String) -> Result<(), Failure> {

@@ -58,7 +58,8 @@ impl Connection {
         {
             inbox.busy_poll();
         }
-        let (limit, for_writers) = (self.context.idle_transaction, self.context.idle_writer);
+        let options = &self.context.options;
+        let (limit, for_writers) = (options.idle_transaction, options.idle_writer);
         let limits = [limit, for_writers].into_iter().filter(|it| !it.is_zero());
         let (since, first_wait) = (Instant::now(), limits.fold(RELEASE_AFTER, Duration::min));
         self.idle_timer.as_mut().reset(since + first_wait);
@@ -78,7 +79,8 @@ impl Connection {
 
     /// Completes when the client has been idle for too long in a transaction or import.
     async fn idle_timeout_expires(&self, since: Instant) {
-        let (limit, for_writers) = (self.context.idle_transaction, self.context.idle_writer);
+        let options = &self.context.options;
+        let (limit, for_writers) = (options.idle_transaction, options.idle_writer);
         if !for_writers.is_zero() && (limit.is_zero() || for_writers < limit) {
             sleep_unless_zero(since, for_writers).await;
             tokio::select! {

@@ -29,8 +29,8 @@ impl Connection {
             pages,
             replaces: replace,
         };
-        let (handle, busy_timeout) = (&self.context.handle, self.context.busy_timeout);
-        self.import = Some(Import::begin(handle, &name, announced, busy_timeout).await?);
+        let (handle, options) = (&self.context.handle, &self.context.options);
+        self.import = Some(Import::begin(handle, &name, announced, options.busy_timeout).await?);
         Ok(Response::Empty)
     }
 

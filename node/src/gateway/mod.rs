@@ -247,7 +247,7 @@ impl Connection {
         let inbox = Inbox::new(
             Arc::clone(&socket),
             received,
-            context.max_body_bytes,
+            context.options.max_message_bytes,
             account.clone(),
         );
         let out = Output::new(socket, inbox.heartbeats(), account);
@@ -377,7 +377,7 @@ impl Connection {
 
     async fn execute_request(&mut self, mut request: Request) -> Result<(), Failure> {
         // Only dqlite's clients depend on this, and none of them requests reports.
-        if self.context.dqlite_parameters && !self.reports_state {
+        if self.context.options.dqlite_parameters && !self.reports_state {
             self.drop_surplus_values(&mut request)?;
         }
         let response = match request {
@@ -495,7 +495,7 @@ impl Connection {
     }
 
     async fn wait_until_serving(&self) -> Result<(), Failure> {
-        wait_until_serving(&self.context.handle, self.context.busy_timeout).await
+        wait_until_serving(&self.context.handle, self.context.options.busy_timeout).await
     }
 
     async fn open(&mut self, name: &str, vfs: &str) -> Result<Response, Failure> {
@@ -512,7 +512,7 @@ impl Connection {
             name,
             level: self.access.rights(name).await.database,
             staleness,
-            busy_timeout: self.context.busy_timeout,
+            busy_timeout: self.context.options.busy_timeout,
             interrupts: Arc::clone(&self.interrupts),
         };
         let mut database =
@@ -554,7 +554,7 @@ impl Connection {
         database
             .query::<Messages>(text, params, &mut self.out)
             .await
-            .map_err(|failure| match self.context.dqlite_parameters {
+            .map_err(|failure| match self.context.options.dqlite_parameters {
                 true => surplus_parameters::query_failure(failure),
                 false => failure,
             })

@@ -25,10 +25,7 @@ use ferrolite_consensus::NodeId;
 use ferrolite_memory::{Charge, Purpose};
 use ferrolite_socket::Socket;
 use ferrolite_wal::backend::is_out_of_descriptors;
-use ferrolite_wire::{
-    ErrorCode, Header, Progress, Request, Response, Version, WORD_BYTES, decode_request,
-    take_message,
-};
+use ferrolite_wire::{ErrorCode, Header, Request, Response, Version, WORD_BYTES, decode_request};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
@@ -38,7 +35,8 @@ use crate::certificates::DetectedProtocol;
 use crate::context::Context;
 use crate::gateway;
 use crate::log_throttle::LogThrottle;
-use crate::peers::{Addresses, Connector, Identity, Inbound};
+use crate::peers::Inbound;
+use crate::peers::framing::read_message;
 use crate::scheduling::erased::boxed;
 use crate::sys::descriptors::{self, limit_reached_by};
 use crate::sys::listener::Acceptor;
@@ -70,9 +68,6 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone)]
 pub(super) struct Services {
     pub(super) context: Arc<Context>,
-    pub(super) identity: Arc<Identity>,
-    pub(super) addresses: Arc<Addresses>,
-    pub(super) calls: Arc<Connector>,
     pub(super) heartbeats: Arc<gateway::HeartbeatSenders>,
     pub(super) limits: ConnectionLimits,
     /// `None` if the node serves no HTTP.
@@ -222,7 +217,7 @@ impl Services {
         slot: Slot,
     ) -> io::Result<()> {
         let certificates = self.context.certificates.as_ref();
-        self.calls.stalls.add(&accepted.socket);
+        self.context.peering.calls.stalls.add(&accepted.socket);
         let no_peer = accepted.refused_as_peer(certificates).map(str::to_owned);
         let Accepted {
             socket,
@@ -230,11 +225,14 @@ impl Services {
             refusal,
             standing: _standing,
         } = accepted;
-        let time_limit = Some(slot.time_limit());
         let mut received = BytesMut::with_capacity(FIRST_BYTES);
         let subject = Subject::of_connection(Arc::clone(&self.context.users), &caller);
-        let mut late = Box::pin(subject.misses_login());
-        if !fill(&socket, &mut received, 1, time_limit, late.as_mut()).await? {
+        let mut reader = FirstBytes {
+            socket: &socket,
+            time_limit: Some(slot.time_limit()),
+            late: Box::pin(subject.misses_login()),
+        };
+        if !reader.fill(&mut received, 1).await? {
             return Ok(());
         }
         let begins = received.first().copied().map(DetectedProtocol::of);
@@ -244,7 +242,7 @@ impl Services {
             };
             match refusal {
                 Some(reason) => {
-                    fill_line(&socket, &mut received, time_limit, late.as_mut()).await?;
+                    reader.fill_line(&mut received).await?;
                     let Some(answer) = web.probe(&received) else {
                         return reject_http(&socket, "400 Bad Request", reason).await;
                     };
@@ -258,27 +256,19 @@ impl Services {
                         ..
                     } = &slot
                     {
-                        fill_line(&socket, &mut received, time_limit, late.as_mut()).await?;
+                        reader.fill_line(&mut received).await?;
                         if !is_monitoring(&received) {
                             return reject_http(&socket, "503 Service Unavailable", reason).await;
                         }
                     }
-                    drop(late);
+                    drop(reader);
                     self.context.handle.vitals.sockets.add(&socket);
                     web.serve(received.freeze(), socket, caller).await;
                 }
             }
             return Ok(());
         }
-        if !fill(
-            &socket,
-            &mut received,
-            WORD_BYTES,
-            time_limit,
-            late.as_mut(),
-        )
-        .await?
-        {
+        if !reader.fill(&mut received, WORD_BYTES).await? {
             return Ok(());
         }
         let word = received.first_chunk().copied().unwrap_or_default();
@@ -289,19 +279,11 @@ impl Services {
         };
         // A connection pool may open connections long before it uses them.
         let is_awaited = matches!(slot, Slot::Free(_)) && refusal.is_none();
-        let time_limit = time_limit.filter(|_| !is_awaited);
-        if !fill(
-            &socket,
-            &mut received,
-            Header::LEN_BYTES,
-            time_limit,
-            late.as_mut(),
-        )
-        .await?
-        {
+        reader.time_limit.take_if(|_| is_awaited);
+        if !reader.fill(&mut received, Header::LEN_BYTES).await? {
             return Ok(());
         }
-        drop(late);
+        drop(reader);
         let is_peer = received
             .first_chunk::<{ Header::LEN_BYTES }>()
             .is_some_and(|word| Header::decode(*word).kind == Request::CONNECT);
@@ -344,47 +326,47 @@ impl Services {
     }
 }
 
-/// Reads until `received` holds `len` bytes. Returns false if the stream ends, a read exceeds `time_limit`, or `late` completes.
-async fn fill(
-    socket: &Socket,
-    received: &mut BytesMut,
-    len: usize,
+/// Reads the bytes by which a connection identifies its protocol.
+struct FirstBytes<'a, F> {
+    socket: &'a Socket,
+    /// The limit for each read.
     time_limit: Option<Duration>,
-    mut late: Pin<&mut impl Future<Output = ()>>,
-) -> io::Result<bool> {
-    while received.len() < len {
-        let read = async {
-            tokio::select! {
-                biased;
-                read = socket.read(received) => read,
-                () = late.as_mut() => Ok(0),
-            }
-        };
-        let read = match time_limit {
-            None => read.await?,
-            Some(time_limit) => timeout(time_limit, read).await.unwrap_or(Ok(0))?,
-        };
-        if read == 0 {
-            return Ok(false);
-        }
-    }
-    Ok(true)
+    /// Completes when the client is too late to log in.
+    late: Pin<Box<F>>,
 }
 
-/// Reads the request line of an HTTP request, or as much of it as a health probe has.
-async fn fill_line(
-    socket: &Socket,
-    received: &mut BytesMut,
-    time_limit: Option<Duration>,
-    mut late: Pin<&mut impl Future<Output = ()>>,
-) -> io::Result<()> {
-    while !received.contains(&b'\n') && received.len() < PROBE_BYTES {
-        let more = received.len() + 1;
-        if !fill(socket, received, more, time_limit, late.as_mut()).await? {
-            break;
+impl<F: Future<Output = ()>> FirstBytes<'_, F> {
+    /// Reads until `received` holds `len` bytes. Returns false if the stream ends or time runs out.
+    async fn fill(&mut self, received: &mut BytesMut, len: usize) -> io::Result<bool> {
+        while received.len() < len {
+            let read = async {
+                tokio::select! {
+                    biased;
+                    read = self.socket.read(received) => read,
+                        () = self.late.as_mut() => Ok(0),
+                }
+            };
+            let read = match self.time_limit {
+                None => read.await?,
+                Some(time_limit) => timeout(time_limit, read).await.unwrap_or(Ok(0))?,
+            };
+            if read == 0 {
+                return Ok(false);
+            }
         }
+        Ok(true)
     }
-    Ok(())
+
+    /// Reads the request line of an HTTP request, or as much of it as a health probe has.
+    async fn fill_line(&mut self, received: &mut BytesMut) -> io::Result<()> {
+        while !received.contains(&b'\n') && received.len() < PROBE_BYTES {
+            let more = received.len() + 1;
+            if !self.fill(received, more).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
 }
 
 fn is_monitoring(request_line: &[u8]) -> bool {
@@ -395,21 +377,10 @@ fn is_monitoring(request_line: &[u8]) -> bool {
 }
 
 async fn read_connect(socket: &Socket, received: &mut BytesMut) -> io::Result<(NodeId, String)> {
-    let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-    loop {
-        match take_message(received, MAX_CONNECT_BYTES).map_err(invalid)? {
-            Progress::Message(header, body) => {
-                match decode_request(header, body).map_err(invalid)? {
-                    Request::Connect { id, address } => return Ok((id, address)),
-                    _ => return Err(io::ErrorKind::InvalidData.into()),
-                }
-            }
-            Progress::Partial { .. } => {
-                if socket.read(received).await? == 0 {
-                    return Err(io::ErrorKind::UnexpectedEof.into());
-                }
-            }
-        }
+    let (header, body) = read_message(socket, received, MAX_CONNECT_BYTES).await?;
+    match decode_request(header, body).map_err(io::Error::other)? {
+        Request::Connect { id, address } => Ok((id, address)),
+        _ => Err(io::ErrorKind::InvalidData.into()),
     }
 }
 

@@ -372,8 +372,7 @@ impl Node {
     }
 
     fn other_voters(&self, status: &Status) -> Vec<u64> {
-        let members = status.configuration.iter();
-        let members = members.flat_map(|configuration| configuration.members());
+        let members = status.members().iter();
         let others = members.filter(|member| member.role == Role::Voter && member.id != self.id);
         others.map(|member| member.id).collect()
     }

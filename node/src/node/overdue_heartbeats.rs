@@ -44,11 +44,7 @@ pub(super) fn run(
                 async move { is_probing.store(false, Ordering::Relaxed) },
             ));
         }
-        let (leads, leadership) = {
-            let status = handle.status.borrow();
-            let leader = status.leader.as_ref().map(|(id, _)| *id);
-            (status.leads, (status.term, leader))
-        };
+        let (leads, leadership) = handle.with_status(|it| (it.leads, (it.term, it.leader_id())));
         // Requests are forwarded only to a leader. Once it is deposed, they must go to the next.
         let has_forwarders = leads && web.is_some_and(Web::send_overdue_heartbeats);
         pause = match senders.send_overdue(leadership, is_stalled) {

@@ -16,16 +16,7 @@ pub(super) async fn serve(services: Services, caller: &Caller, mut inbound: Inbo
     let serving = async {
         match remote::is_reader(&inbound) {
             true => remote::serve(handle, inbound).await,
-            false => {
-                peers::accept(
-                    services.identity,
-                    handle,
-                    services.addresses,
-                    services.calls,
-                    inbound,
-                )
-                .await
-            }
+            false => peers::accept(&services.context.peering, inbound).await,
         }
     };
     tokio::select! {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_client::Builder;
-use ferrolite_consensus::{Member, NodeId, Role};
+use ferrolite_consensus::{NodeId, Role};
 use tokio::time::timeout;
 
 use crate::peers::Addresses;
@@ -44,7 +44,8 @@ impl Rediscovery {
     pub(crate) async fn run(self) {
         let mut status = self.handle.status.clone();
         loop {
-            let lacks_leader = |status: &Status| status.leader.is_none() && self.is_member(status);
+            let lacks_leader =
+                |it: &Status| it.leader.is_none() && it.member(self.handle.id).is_some();
             if status.wait_for(lacks_leader).await.is_err() {
                 return;
             }
@@ -68,17 +69,12 @@ impl Rediscovery {
         }
     }
 
-    fn is_member(&self, status: &Status) -> bool {
-        let members = status.configuration.as_ref();
-        members.is_some_and(|members| members.member(self.handle.id).is_some())
-    }
-
     async fn search(&self) {
         for server in &self.servers {
             let Ok(Some(id)) = timeout(ANSWER_TIMEOUT, self.id_of(server)).await else {
                 continue;
             };
-            let known = self.known_address(id);
+            let known = self.handle.address_of(id);
             if id != self.handle.id && known.as_ref().is_some_and(|known| known != server) {
                 log::info!(node = id, address:% = server; "found a node at a new address");
                 self.addresses.note(id, server.clone(), known);
@@ -86,27 +82,15 @@ impl Rediscovery {
         }
     }
 
-    fn known_address(&self, id: NodeId) -> Option<String> {
-        let status = self.handle.status.borrow();
-        let member = status.configuration.as_ref()?.member(id)?;
-        Some(member.address.clone())
-    }
-
-    /// The other members, as far as this node knows.
-    fn others(&self) -> Vec<Member> {
-        let status = self.handle.status.borrow();
-        let members = status.configuration.iter().flat_map(|all| all.members());
-        let others = members.filter(|member| member.id != self.handle.id);
-        others.cloned().collect()
-    }
-
     fn advise(&self) {
         if self.handle.role() != Some(Role::Voter) {
             return;
         }
-        let known: Vec<String> = self
-            .others()
+        let status = self.handle.status();
+        let known: Vec<String> = status
+            .members()
             .iter()
+            .filter(|member| member.id != self.handle.id)
             .map(|member| format!("{} at {}", member.id, member.address))
             .collect();
         log::warn!(

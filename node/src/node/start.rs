@@ -16,7 +16,7 @@ use super::{Network, Node, overdue_heartbeats, pending_promotions, spawn};
 use crate::backup;
 use crate::backup_health::BackupHealth;
 use crate::certificates::Certificates;
-use crate::changes::{remote, webhook};
+use crate::changes::webhook;
 use crate::context::Context;
 use crate::context::shutdown::Shutdown;
 use crate::databases::checkpoint::Checkpointer;
@@ -26,7 +26,7 @@ use crate::environment::Environment;
 use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::gateway::HeartbeatSenders;
-use crate::peers::{Addresses, Connector, Identity, Peers};
+use crate::peers::{Addresses, Connector, Identity, Peering, Peers};
 use crate::replica::LogRunner;
 use crate::replica::handle::Handle;
 use crate::replica::work_queue::WorkQueue;
@@ -123,13 +123,13 @@ impl NodeBuilder {
             .or(handle.status().configuration);
         self.refuse_copy(&handle, members.as_ref(), &address, (&runtime, &calls))?;
         runtime.spawn(boxed(calls.watch_stalls()));
-        let peers = Peers::new(
-            Arc::clone(&identity),
-            handle.clone(),
-            runtime.clone(),
-            Arc::clone(&addresses),
-            Arc::clone(&calls),
-        );
+        let peering = Arc::new(Peering {
+            identity,
+            handle: handle.clone(),
+            addresses: Arc::clone(&addresses),
+            calls: Arc::clone(&calls),
+        });
+        let peers = Peers::new(Arc::clone(&peering), runtime.clone());
         driver.start(replica, Box::new(peers));
         if let Some(record) = &spare_record {
             spare::restore(&handle, record);
@@ -187,7 +187,7 @@ impl NodeBuilder {
         let backup = backup::start(
             &self.options,
             &handle,
-            &identity.cluster,
+            &peering.identity.cluster,
             &mut node.shipping.0,
         )?;
         node.backup.clone_from(&backup);
@@ -213,27 +213,19 @@ impl NodeBuilder {
             users.resume_as_spare(record.has_users);
         }
         runtime.spawn(boxed(Arc::clone(&users).keep()));
-        let has_plain_backup = self.options.has_plain_backup();
-        if encryption.is_some() && has_plain_backup {
+        if encryption.is_some() && self.options.has_plain_backup() {
             log::warn!("the data directory is encrypted, but the backup is not; add --backup-key");
         }
         let context = Arc::new(Context {
             encryption,
-            has_plain_backup,
             requests: AtomicU64::new(0),
             shutdown: Shutdown::new(self.relay.is_some()),
             relay: self.relay.clone(),
             handle: handle.clone(),
-            max_body_bytes: self.options.max_message_bytes,
-            busy_timeout: self.options.busy_timeout,
-            idle_transaction: self.options.idle_transaction,
-            idle_writer: self.options.idle_writer,
-            heartbeat: self.options.heartbeat(),
-            failure_domain: self.options.failure_domain,
+            peering: Arc::clone(&peering),
+            options: self.options.clone(),
             is_non_voter: role_policy == RolePolicy::NonVoter,
             weight: AtomicU64::new(u64::from(self.options.weight)),
-            page_size: self.options.page_size,
-            dqlite_parameters: self.options.dqlite_parameters,
             certificates: certificates.clone(),
             users,
             backup,
@@ -244,19 +236,12 @@ impl NodeBuilder {
             context: Arc::clone(&context),
             heartbeats: Arc::clone(&heartbeats),
             runtime: runtime.clone(),
-            connector: Arc::clone(&node.calls),
         });
         let clients = self.cluster_clients(&node, true);
         if let Some(certificates) = certificates {
             runtime.spawn(boxed(certificates.keep()));
         }
-        let parts = web::Parts {
-            context: Arc::clone(&context),
-            identity: Arc::clone(&identity),
-            addresses: Arc::clone(&addresses),
-            calls: Arc::clone(&node.calls),
-        };
-        let web = http.map(|settings| Arc::new(Web::new(parts, settings)));
+        let web = http.map(|settings| Arc::new(Web::new(Arc::clone(&context), settings)));
         node.web.clone_from(&web);
         if let Some(web) = &web {
             runtime.spawn(boxed(web.remember()));
@@ -274,9 +259,7 @@ impl NodeBuilder {
         if let Some(posts) = self.posts.clone() {
             let (begun, posting) = watch::channel(false);
             node.posting = Some(posting);
-            let (calls, addresses) = (Arc::clone(&node.calls), Arc::clone(&addresses));
-            let members = remote::Members { calls, addresses };
-            runtime.spawn(boxed(webhook::run(handle.clone(), members, posts, begun)));
+            runtime.spawn(boxed(webhook::run(peering, posts, begun)));
         }
         let may_ask_members = self.dial.is_none() || self.has_peers;
         let anonymous = NodeHost {
@@ -302,9 +285,6 @@ impl NodeBuilder {
         let command = self.command(&address);
         let services = Services {
             context,
-            identity,
-            addresses: Arc::clone(&addresses),
-            calls: Arc::clone(&node.calls),
             heartbeats,
             limits: ConnectionLimits::default(),
             web,

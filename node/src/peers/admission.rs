@@ -21,7 +21,7 @@ use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use super::handshake::{Answer, Hello};
-use super::{Addresses, Connector, foreign_cluster};
+use super::{Connector, Peering, foreign_cluster};
 use crate::replica::event::Event;
 use crate::replica::handle::Handle;
 use crate::storage::proof::superblock::Run;
@@ -106,12 +106,8 @@ impl Claimant {
             Err(_) if is_secured => return Occupant::Silent,
             _ => return Occupant::Absent,
         };
-        match timeout_at(
-            deadline,
-            foreign_cluster::request(&socket, &Request::Status),
-        )
-        .await
-        {
+        let asked = foreign_cluster::request(&socket, &Request::Status);
+        match timeout_at(deadline, asked).await {
             Ok(Ok(Response::Status { json })) => {
                 self.identify(&serde_json::from_str(&json).unwrap_or_default())
             }
@@ -124,7 +120,8 @@ impl Claimant {
     pub(crate) fn judge(self, handle: &Handle, has_moved: bool, occupant: Occupant) -> Answer {
         let id = self.id;
         let has_moved = has_moved && occupant != Occupant::Claimant;
-        let known = handle.store.proof.superblock.evidence.lock().run_of(id);
+        let evidence = &handle.store.proof.superblock.evidence;
+        let known = evidence.lock().run_of(id);
         let (run, last) = self.standing.unzip();
         let later_start = known.zip(run).filter(|(known, run)| {
             known.directory == run.directory
@@ -163,13 +160,7 @@ impl Claimant {
             )),
             _ => {
                 if let Some(run) = run.filter(|run| Some(*run) != known) {
-                    handle
-                        .store
-                        .proof
-                        .superblock
-                        .evidence
-                        .lock()
-                        .note_run(id, run);
+                    evidence.lock().note_run(id, run);
                     handle.send(Event::PeerStarted);
                 }
                 Answer::Accepted
@@ -185,12 +176,12 @@ pub(crate) async fn is_running(handle: &Handle, calls: &Connector, address: &str
 
 /// Decides whether the caller at `address`, whose id and incarnation belong to the member at `configured`, is that member.
 pub(super) async fn admit(
-    handle: &Handle,
-    addresses: &Addresses,
-    calls: &Connector,
+    peering: &Peering,
     configured: &str,
-    (hello, address): (&Hello, &str),
+    hello: &Hello,
+    address: &str,
 ) -> Answer {
+    let (handle, addresses, calls) = (&peering.handle, &*peering.addresses, &*peering.calls);
     let claimant = Claimant {
         id: hello.from,
         cluster: hello.cluster,

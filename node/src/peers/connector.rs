@@ -32,7 +32,7 @@ use crate::sys::stream::{OwnedFd, adopt};
 /// Limits the threads that clients leave behind while the dial function blocks.
 const MAX_CALLS_PER_ADDRESS: usize = 32;
 /// No caller gives up sooner, unless it passes its own timeout.
-const SHORTEST_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const SHORTEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Function = dyn Fn(&str) -> io::Result<OwnedFd> + Send + Sync;
 
@@ -163,16 +163,8 @@ impl Connector {
         }
     }
 
-    /// Like [`open`](Self::open), and also returns a future that completes when the member's certificate is no longer trusted.
+    /// Like [`open_within`](Self::open_within), and also returns a future that completes when the member's certificate is no longer trusted.
     pub(super) async fn open_with_distrust(
-        &self,
-        address: &str,
-    ) -> io::Result<(Socket, impl Future<Output = ()> + Send + use<>)> {
-        self.open_with_distrust_within(address, SHORTEST_TIMEOUT)
-            .await
-    }
-
-    async fn open_with_distrust_within(
         &self,
         address: &str,
         limit: Duration,
@@ -201,7 +193,7 @@ impl Connector {
         address: &str,
         limit: Duration,
     ) -> io::Result<Watched> {
-        let (socket, distrust) = self.open_with_distrust_within(address, limit).await?;
+        let (socket, distrust) = self.open_with_distrust(address, limit).await?;
         Ok(Watched::new(socket, distrust))
     }
 

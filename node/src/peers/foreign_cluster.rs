@@ -8,32 +8,25 @@ use std::io;
 use bytes::{BufMut, BytesMut};
 use ferrolite_consensus::ClusterId;
 use ferrolite_socket::Socket;
-use ferrolite_wire::{
-    NodeInfo, NodesFormat, Progress, Request, Response, Role, Version, decode_response,
-    take_message,
-};
+use ferrolite_wire::{NodeInfo, NodesFormat, Request, Response, Role, Version, decode_response};
 use tokio::time::timeout;
 
-use super::{Connector, HANDSHAKE_TIMEOUT};
+use super::framing::read_message;
+use super::{HANDSHAKE_TIMEOUT, Peering};
 use crate::certificates::has_certificate;
 use crate::replica::event::{Claim, Event};
-use crate::replica::handle::Handle;
 
 /// Maximum size of the member list.
 const MAX_ANSWER_BYTES: u64 = 1 << 20;
 
 /// Reports to the replica how the caller's cluster lists this node, if this node's own cluster is new.
-pub(super) async fn investigate(
-    handle: &Handle,
-    calls: &Connector,
-    cluster: ClusterId,
-    address: &str,
-) {
+pub(super) async fn investigate(peering: &Peering, cluster: ClusterId, address: &str) {
+    let handle = &peering.handle;
     if !handle.status.borrow().is_new_cluster {
         return;
     }
     let asked = async {
-        let socket = calls.open(address).await?;
+        let socket = peering.calls.open(address).await?;
         if !has_certificate(&socket) && *handle.store.users_changed.borrow() > 0 {
             return Err(io::Error::other(
                 "this cluster has users, and the caller has no certificate",
@@ -73,13 +66,6 @@ pub(super) async fn request(socket: &Socket, request: &Request) -> io::Result<Re
     bytes.put_slice(&Version::One.encode());
     request.encode(&mut bytes).map_err(io::Error::other)?;
     socket.write_all(&bytes.split()).await?;
-    loop {
-        let progress = take_message(&mut bytes, MAX_ANSWER_BYTES).map_err(io::Error::other)?;
-        if let Progress::Message(header, body) = progress {
-            return decode_response(header, body).map_err(io::Error::other);
-        }
-        if socket.read(&mut bytes).await? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-    }
+    let (header, body) = read_message(socket, &mut bytes, MAX_ANSWER_BYTES).await?;
+    decode_response(header, body).map_err(io::Error::other)
 }

@@ -7,6 +7,8 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use ferrolite_socket::Socket;
+use ferrolite_wire::{Header, Progress, take_message};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::buffers::Buffers;
@@ -96,6 +98,23 @@ pub(super) async fn read_frame_within(
         return Err(invalid("frame checksum mismatch"));
     }
     Ok(buffers.lend(body))
+}
+
+/// Reads a message of the client protocol, in which peers introduce themselves and ask about each other.
+pub(crate) async fn read_message(
+    socket: &Socket,
+    received: &mut BytesMut,
+    max_bytes: u64,
+) -> io::Result<(Header, Bytes)> {
+    loop {
+        let progress = take_message(received, max_bytes).map_err(io::Error::other)?;
+        if let Progress::Message(header, body) = progress {
+            return Ok((header, body));
+        }
+        if socket.read(received).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
 }
 
 #[cfg(test)]

@@ -13,8 +13,8 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio::time::{Instant, timeout};
 
 use super::framing::{MAX_FRAME_BYTES, holds_frame, put_frame, read_frame_within};
-use super::handshake::{Answer, Hello, Identity};
-use super::{Addresses, Connector, HANDSHAKE_TIMEOUT, admission, foreign_cluster};
+use super::handshake::{Answer, Hello};
+use super::{HANDSHAKE_TIMEOUT, Peering, admission, foreign_cluster};
 use crate::buffers::Buffers;
 use crate::messages::{
     AUTOMATIC_ROLE, IS_RESPONSE, PageMessage, PeerMessage, SUPPORTS_VIRTUAL_TABLES,
@@ -47,13 +47,8 @@ pub(crate) struct Inbound {
 }
 
 /// Completes the handshake with a peer that has connected, and receives its messages.
-pub(crate) async fn accept(
-    identity: Arc<Identity>,
-    handle: Handle,
-    addresses: Arc<Addresses>,
-    calls: Arc<Connector>,
-    inbound: Inbound,
-) {
+pub(crate) async fn accept(peering: &Peering, inbound: Inbound) {
+    let (identity, handle, addresses) = (&peering.identity, &peering.handle, &peering.addresses);
     let (from, address) = inbound.announced;
     let buffers = Buffers::new();
     let received = std::io::Cursor::new(inbound.received.freeze());
@@ -66,17 +61,13 @@ pub(crate) async fn accept(
         Err(_) => Err("peer handshake timed out".to_owned()),
     };
     let admitted = hello.as_ref().ok().filter(|_| inbound.refusal.is_none());
-    let claimant = admitted.filter(|hello| hello.claims(&identity));
+    let claimant = admitted.filter(|hello| hello.claims(identity));
     let claimant = claimant.map(|hello| hello.cluster);
     let checked = match inbound.refusal {
         Some(reason) => Err(reason),
-        None => hello.and_then(|hello| hello.check(&identity, from).map(|()| hello)),
+        None => hello.and_then(|hello| hello.check(identity, from).map(|()| hello)),
     };
-    let member = {
-        let status = handle.status.borrow();
-        let members = status.configuration.as_ref();
-        members.and_then(|members| members.member(from)).cloned()
-    };
+    let member = handle.status.borrow().member(from).cloned();
     // Another data directory with a member's id must not displace the member.
     let is_genuine = checked.as_ref().is_ok_and(|hello| {
         member
@@ -86,7 +77,7 @@ pub(crate) async fn accept(
     let verdict = match &checked {
         Ok(hello) if is_genuine => {
             let configured = member.as_ref().map_or(&address, |it| &it.address);
-            admission::admit(&handle, &addresses, &calls, configured, (hello, &address)).await
+            admission::admit(peering, configured, hello, &address).await
         }
         Ok(_) => Answer::Accepted,
         Err(reason) => Answer::Refused(reason.clone()),
@@ -104,7 +95,7 @@ pub(crate) async fn accept(
     else {
         if let Some(cluster) = claimant {
             drop(reader);
-            foreign_cluster::investigate(&handle, &calls, cluster, &address).await;
+            foreign_cluster::investigate(peering, cluster, &address).await;
         }
         return;
     };
@@ -121,7 +112,7 @@ pub(crate) async fn accept(
     handle.store.note_peer(from, hello.files_done);
     handle.freshness.note_peer(from, hello.capabilities);
     handle.update_name_format();
-    note_virtual_tables(&handle, &hello, is_genuine);
+    note_virtual_tables(handle, &hello, is_genuine);
     let introduction = || Event::PeerAt {
         id: from,
         incarnation: hello.incarnation,
@@ -140,7 +131,7 @@ pub(crate) async fn accept(
             .post(Event::Connection(from, Connection::Greeted));
     }
     tokio::select! {
-        () = receive(&handle, from, reader, introduction) => {}
+        () = receive(handle, from, reader, introduction) => {}
         Some(_) = async { Some(replaced?.await) } => {
             log::debug!(peer = from; "a peer has replaced its connection");
         }

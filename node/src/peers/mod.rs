@@ -106,15 +106,30 @@ impl Addresses {
     }
 }
 
+/// What a node needs to reach its peers and to admit them.
+#[derive(Debug)]
+pub(crate) struct Peering {
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) handle: Handle,
+    pub(crate) addresses: Arc<Addresses>,
+    pub(crate) calls: Arc<Connector>,
+}
+
+impl Peering {
+    /// A node's current address, if it is known.
+    pub(crate) fn address_of(&self, id: NodeId) -> Option<String> {
+        let status = self.handle.status.borrow();
+        let known = status.member(id).map(|member| member.address.as_str());
+        self.addresses.find(id, known)
+    }
+}
+
 /// The outgoing connections of a node.
 #[derive(Debug)]
 pub(crate) struct Peers {
-    identity: Arc<Identity>,
-    handle: Handle,
+    peering: Arc<Peering>,
     runtime: tokio::runtime::Handle,
     links: HashMap<NodeId, Link>,
-    addresses: Arc<Addresses>,
-    calls: Arc<Connector>,
 }
 
 #[derive(Debug)]
@@ -135,25 +150,17 @@ impl Drop for Link {
 }
 
 impl Peers {
-    pub(crate) fn new(
-        identity: Arc<Identity>,
-        handle: Handle,
-        runtime: tokio::runtime::Handle,
-        addresses: Arc<Addresses>,
-        calls: Arc<Connector>,
-    ) -> Self {
+    pub(crate) fn new(peering: Arc<Peering>, runtime: tokio::runtime::Handle) -> Self {
         Self {
-            identity,
-            handle,
+            peering,
             runtime,
             links: HashMap::new(),
-            addresses,
-            calls,
         }
     }
 
     fn post(&mut self, to: NodeId, head: Bytes, data: Bytes) {
-        let Some(address) = self.address(to) else {
+        let peering = &*self.peering;
+        let Some(address) = peering.address_of(to) else {
             log::debug!(to; "dropped a message: the peer's address is unknown");
             return;
         };
@@ -164,11 +171,11 @@ impl Peers {
         if !known {
             let outgoing = Arc::<SendQueue>::default();
             let line = Outbound {
-                identity: Arc::clone(&self.identity),
-                handle: self.handle.clone(),
+                identity: Arc::clone(&peering.identity),
+                handle: peering.handle.clone(),
                 to,
                 address: address.clone(),
-                calls: Arc::clone(&self.calls),
+                calls: Arc::clone(&peering.calls),
                 outgoing: Arc::clone(&outgoing),
             };
             let task = self.runtime.spawn(boxed(line.run())).abort_handle();
@@ -186,30 +193,17 @@ impl Peers {
             if !link.outgoing.push(head, data) {
                 log::trace!(to; "dropped a message: the peer's send queue is full");
             }
-            let gate = &self.handle.upgrade_gate;
+            let (gate, peers) = (&peering.handle.upgrade_gate, &peering.handle.freshness);
             let revision = gate.revision();
             // A handshake describes the peer only while its connection lasts.
             if std::mem::replace(&mut link.gossiped, revision) != revision
-                && self.addresses.is_connected(to)
-                && self
-                    .handle
-                    .freshness
-                    .has_capability(to, SUPPORTS_VIRTUAL_TABLES)
+                && peering.addresses.is_connected(to)
+                && peers.has_capability(to, SUPPORTS_VIRTUAL_TABLES)
             {
                 let (head, data) = PeerMessage::Upgraded(gate.gossip()).encode();
                 link.outgoing.push(head, data);
             }
         }
-    }
-
-    fn address(&self, to: NodeId) -> Option<String> {
-        let status = self.handle.status.borrow();
-        let member = status
-            .configuration
-            .as_ref()
-            .and_then(|members| members.member(to));
-        self.addresses
-            .find(to, member.map(|member| member.address.as_str()))
     }
 }
 

@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::HANDSHAKE_TIMEOUT;
 use super::admission::Claimant;
-use super::connector::Connector;
+use super::connector::{Connector, SHORTEST_TIMEOUT};
 use super::framing::{put_frame, read_frame};
 use super::handshake::{Answer, Hello, Identity};
 use super::send_queue::SendQueue;
@@ -206,8 +206,10 @@ impl Outbound {
         &self,
         responds: bool,
     ) -> Result<(Socket, impl Future<Output = ()> + use<>), Failed> {
-        let opened = self.calls.open_with_distrust(&self.address).await;
-        let (socket, distrusted) = opened.map_err(|error| error.to_string())?;
+        let opening = self
+            .calls
+            .open_with_distrust(&self.address, SHORTEST_TIMEOUT);
+        let (socket, distrusted) = opening.await.map_err(|error| error.to_string())?;
         let socket = timeout(HANDSHAKE_TIMEOUT, self.greet(socket, responds))
             .await
             .unwrap_or_else(|_| Err("timed out".to_owned().into()))?;

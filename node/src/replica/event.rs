@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ferrolite_consensus::{Change, ClusterId, Configuration, Metrics, NodeId, PeerStatus};
+use ferrolite_consensus::{Change, ClusterId, Configuration, Member, Metrics, NodeId, PeerStatus};
 use tokio::sync::oneshot;
 
 use crate::databases::checkpoint::Outcome;
@@ -161,6 +161,21 @@ pub(crate) struct Status {
     pub(crate) has_mismatch: bool,
     /// Why the node has halted, if it has.
     pub(crate) halted: Option<String>,
+}
+
+impl Status {
+    pub(crate) fn leader_id(&self) -> Option<NodeId> {
+        self.leader.as_ref().map(|(id, _)| *id)
+    }
+
+    /// The members; none if this node knows no configuration.
+    pub(crate) fn members(&self) -> &[Member] {
+        self.configuration.as_ref().map_or(&[], |it| it.members())
+    }
+
+    pub(crate) fn member(&self, id: NodeId) -> Option<&Member> {
+        self.configuration.as_ref()?.member(id)
+    }
 }
 
 /// A transaction, or the next entries of a large one, submitted for the log.

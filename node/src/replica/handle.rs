@@ -304,13 +304,8 @@ impl Handle {
     /// Whether all members have a capability.
     fn all_have(&self, capability: u16) -> bool {
         let status = self.status.borrow();
-        let configuration = status.configuration.as_ref();
-        configuration.is_some_and(|configuration| {
-            let mut members = configuration.members().iter();
-            members.all(|member| {
-                member.id == self.id || self.freshness.has_capability(member.id, capability)
-            })
-        })
+        let has = |id| id == self.id || self.freshness.has_capability(id, capability);
+        status.configuration.is_some() && status.members().iter().all(|member| has(member.id))
     }
 
     /// Makes the open databases write names in the form that all current members understand.
@@ -368,11 +363,16 @@ impl Handle {
 
     /// The role of this node in the configuration it knows.
     pub(crate) fn role(&self) -> Option<Role> {
-        let status = self.status.borrow();
-        status
-            .configuration
-            .as_ref()?
-            .member(self.id)
-            .map(|member| member.role)
+        Some(self.status.borrow().member(self.id)?.role)
+    }
+
+    /// A member's address in the configuration.
+    pub(crate) fn address_of(&self, id: NodeId) -> Option<String> {
+        Some(self.status.borrow().member(id)?.address.clone())
+    }
+
+    /// Reads several parts of the same status, without copying the rest.
+    pub(crate) fn with_status<T>(&self, read: impl FnOnce(&Status) -> T) -> T {
+        read(&self.status.borrow())
     }
 }

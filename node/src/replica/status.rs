@@ -73,12 +73,11 @@ impl Replica {
             status.leader_messages = self.spares.leader_messages;
             status.peers.clear();
             status.peers.extend(self.raft.peers());
-            let known = status.leader.as_ref().map(|(id, _)| *id);
             let changed = status.term != term
                 || status.leads != leads
                 || status.serves != serves
                 || status.is_spare != view.is_some()
-                || known != leader
+                || status.leader_id() != leader
                 || members_changed
                 || status.halted != *halted;
             if status.term != term {

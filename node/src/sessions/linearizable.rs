@@ -92,11 +92,7 @@ impl ClientDatabase {
     /// Fails if waiting for a read index is pointless.
     fn check_follower(&self) -> Result<(), Failure> {
         let handle = &self.handle;
-        let (leader, has_halted) = {
-            let status = handle.status.borrow();
-            let leader = status.leader.as_ref().map(|(id, _)| *id);
-            (leader, status.halted.is_some())
-        };
+        let (leader, has_halted) = handle.with_status(|it| (it.leader_id(), it.halted.is_some()));
         let is_old = |leader| leader != handle.id && !handle.freshness.can_ask(leader);
         let reason = if has_halted {
             "it has halted"

@@ -37,7 +37,7 @@ impl SimTransport {
         let is_superseded = status.term > message.term || status.halted.is_some();
         if matches!(message.body, Body::Append { .. } | Body::Heartbeat { .. }) && !is_superseded {
             assert_eq!(
-                (status.term, status.leader.as_ref().map(|(id, _)| *id)),
+                (status.term, status.leader_id()),
                 (message.term, Some(message.from)),
                 "a leader sent a message before it published its leadership"
             );

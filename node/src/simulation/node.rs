@@ -583,11 +583,10 @@ impl SimNode {
     #[must_use]
     pub fn status(&self) -> SimStatus {
         let status = self.handle.status.borrow();
-        let all = status.configuration.as_ref().map(Configuration::members);
-        let all = all.unwrap_or_default().iter();
+        let all = status.members().iter();
         SimStatus {
             term: status.term,
-            leader: status.leader.as_ref().map(|(id, _)| *id),
+            leader: status.leader_id(),
             serves: status.serves,
             committed: status.committed,
             applied: status.applied,

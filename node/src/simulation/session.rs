@@ -78,10 +78,7 @@ impl Session {
         // Poll, because a watch channel wakes its receivers in a random order that the simulation does not control.
         let deadline = Instant::now() + busy_timeout;
         loop {
-            let (leads, serves) = {
-                let status = handle.status.borrow();
-                (status.leads, status.serves)
-            };
+            let (leads, serves) = handle.with_status(|it| (it.leads, it.serves));
             if serves {
                 break;
             }

@@ -36,14 +36,7 @@ impl Users {
         let Some(certificates) = self.calls.certificates() else {
             return false;
         };
-        certificates.is_node_name(name, |id| self.address_of(id).is_some())
-    }
-
-    /// The address of a member, or `None` if there is no such member.
-    fn address_of(&self, id: NodeId) -> Option<String> {
-        let status = self.handle.status.borrow();
-        let member = status.configuration.as_ref()?.member(id)?;
-        Some(member.address.clone())
+        certificates.is_node_name(name, |id| self.handle.address_of(id).is_some())
     }
 
     /// Why a caller with a server certificate may not connect as the peer `id`, if it may not.
@@ -82,7 +75,8 @@ impl Users {
 
     /// Connects to a member to learn the name on its certificate.
     async fn look_up_certificate(&self, id: NodeId) {
-        let Some((certificates, address)) = self.calls.certificates().zip(self.address_of(id))
+        let Some((certificates, address)) =
+            self.calls.certificates().zip(self.handle.address_of(id))
         else {
             return;
         };

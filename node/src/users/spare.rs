@@ -96,10 +96,9 @@ impl Users {
 
     /// On a spare that has a leader, waits until the copy has every change from before this call.
     pub(super) async fn confirm_copy(&self, credentials: &Credentials) {
-        let has_source = {
-            let status = self.handle.status.borrow();
-            status.is_spare && status.leader.is_some()
-        };
+        let has_source = self
+            .handle
+            .with_status(|it| it.is_spare && it.leader.is_some());
         if !has_source {
             return;
         }

@@ -60,8 +60,7 @@ fn is_upgrading(handle: &Handle) -> bool {
     let (status, peers) = (handle.status.borrow(), &handle.freshness);
     let is_old = |id| peers.can_ask(id) && !peers.has_capability(id, SUPPORTS_FEED_HISTORY);
     if !status.leads {
-        return status.leader.as_ref().is_some_and(|(id, _)| is_old(*id));
+        return status.leader_id().is_some_and(is_old);
     }
-    let mut members = status.configuration.iter().flat_map(|it| it.members());
-    members.any(|member| is_old(member.id))
+    status.members().iter().any(|member| is_old(member.id))
 }

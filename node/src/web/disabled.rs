@@ -9,7 +9,6 @@ use ferrolite_socket::Socket;
 use crate::context::Context;
 use crate::error::Error;
 use crate::options::Options;
-use crate::peers::{Addresses, Connector, Identity};
 use crate::users::Caller;
 
 /// The response to HTTP requests.
@@ -25,13 +24,6 @@ impl Settings {
     }
 }
 
-pub(crate) struct Parts {
-    pub(crate) context: Arc<Context>,
-    pub(crate) identity: Arc<Identity>,
-    pub(crate) addresses: Arc<Addresses>,
-    pub(crate) calls: Arc<Connector>,
-}
-
 #[derive(Debug)]
 pub(crate) struct Web(Never);
 
@@ -39,7 +31,7 @@ pub(crate) struct Web(Never);
 enum Never {}
 
 impl Web {
-    pub(crate) fn new(_: Parts, settings: Settings) -> Self {
+    pub(crate) fn new(_: Arc<Context>, settings: Settings) -> Self {
         match settings {}
     }
 

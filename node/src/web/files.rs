@@ -35,7 +35,7 @@ pub(super) async fn export(
     reads: ReadConsistency,
     file: &mut impl Chunks,
 ) -> Result<(), Failure> {
-    let (handle, busy_timeout) = (&context.handle, context.busy_timeout);
+    let (handle, busy_timeout) = (&context.handle, context.options.busy_timeout);
     let copied = match staleness(reads) {
         None => Export::newest(handle, name, busy_timeout).await,
         Some(staleness) => {
@@ -82,6 +82,8 @@ pub(super) async fn import(
     while let Some(chunk) = file.next().await? {
         uploaded.push(&chunk).await.map_err(http_failure)?;
     }
-    let imported = uploaded.import(name, user, context.busy_timeout).await;
+    let imported = uploaded
+        .import(name, user, context.options.busy_timeout)
+        .await;
     Ok(imported.map_err(http_failure)?)
 }

@@ -35,7 +35,6 @@ use self::node_adapter::NodeAdapter;
 use self::overview::History;
 use crate::context::Context;
 use crate::error::Error;
-use crate::peers::{Addresses, Connector, Identity};
 use crate::replica::handle::Handle;
 use crate::users::{Caller, Users};
 
@@ -65,17 +64,6 @@ impl Settings {
     }
 }
 
-/// The dependencies of the HTTP front end.
-#[derive(Debug)]
-pub(crate) struct Parts {
-    pub(crate) context: Arc<Context>,
-    pub(crate) identity: Arc<Identity>,
-    /// The addresses of the other nodes.
-    pub(crate) addresses: Arc<Addresses>,
-    /// Connects to the other nodes.
-    pub(crate) calls: Arc<Connector>,
-}
-
 /// The HTTP server of a node.
 pub(crate) struct Web {
     server: Server<NodeAdapter>,
@@ -93,17 +81,17 @@ impl fmt::Debug for Web {
 }
 
 impl Web {
-    pub(crate) fn new(parts: Parts, Settings(browsers, compatibility): Settings) -> Self {
-        let users = Arc::clone(&parts.context.users);
-        let (handle, history) = (parts.context.handle.clone(), Arc::new(History::new()));
+    pub(crate) fn new(context: Arc<Context>, Settings(browsers, compatibility): Settings) -> Self {
+        let users = Arc::clone(&context.users);
+        let (handle, history) = (context.handle.clone(), Arc::new(History::new()));
         let mut options = Options::default();
         // An idle stream may block writers for as long as any other client.
-        let idle = parts.context.idle_writer;
+        let idle = context.options.idle_writer;
         if !idle.is_zero() {
             options.limits.stream = idle;
         }
         let pool = Arc::<pool::Pool>::default();
-        let view = NodeAdapter::new(parts, Arc::clone(&pool), Arc::clone(&history));
+        let view = NodeAdapter::new(context, Arc::clone(&pool), Arc::clone(&history));
         let server = Server::with_compatibility(Arc::new(view), options, browsers, compatibility);
         pool.notice
             .get_or_init(|| Box::new(server.large_allocation_notice()));

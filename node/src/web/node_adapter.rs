@@ -20,7 +20,7 @@ use super::overview::History;
 use super::pool::Pool;
 use super::replicas::Replicas;
 use super::session::{WebSession, check_name, http_failure};
-use super::{Parts, changes, files, metrics, permit, readiness};
+use super::{changes, files, metrics, permit, readiness};
 use crate::context::Context;
 use crate::error::Error;
 use crate::peers::Watched;
@@ -29,7 +29,7 @@ use crate::replica::handle::Handle;
 
 /// See the [module](self).
 pub(super) struct NodeAdapter {
-    parts: Parts,
+    context: Arc<Context>,
     pool: Arc<Pool>,
     replicas: Replicas,
     started: SystemTime,
@@ -37,22 +37,18 @@ pub(super) struct NodeAdapter {
 }
 
 impl NodeAdapter {
-    pub(super) fn new(parts: Parts, pool: Arc<Pool>, history: Arc<History>) -> Self {
+    pub(super) fn new(context: Arc<Context>, pool: Arc<Pool>, history: Arc<History>) -> Self {
         Self {
-            replicas: Replicas::new(parts.context.handle.clone()),
-            parts,
+            replicas: Replicas::new(context.handle.clone()),
+            context,
             pool,
             started: SystemTime::now(),
             history,
         }
     }
 
-    fn context(&self) -> &Context {
-        &self.parts.context
-    }
-
     fn handle(&self) -> &Handle {
-        &self.parts.context.handle
+        &self.context.handle
     }
 
     /// Converts the error of a cluster operation, so that only faults of the node get the status 500.
@@ -60,8 +56,7 @@ impl NodeAdapter {
         let code = match &error {
             Error::Consensus(Rejection::InvalidTarget(Some(id))) => {
                 let status = self.handle().status.borrow();
-                let member = status.configuration.as_ref().and_then(|it| it.member(*id));
-                match member.map(|member| member.role) {
+                match status.member(*id).map(|member| member.role) {
                     None => {
                         return http_failure(
                             Error::Consensus(Rejection::UnknownMember(*id)).into(),
@@ -82,11 +77,7 @@ impl NodeAdapter {
     }
 
     fn address_of(&self, member: u64) -> io::Result<String> {
-        let status = self.handle().status.borrow();
-        let known = status.configuration.as_ref();
-        let known = known.and_then(|members| members.member(member));
-        let known = known.map(|member| member.address.as_str());
-        let address = self.parts.addresses.find(member, known);
+        let address = self.context.peering.address_of(member);
         address.ok_or_else(|| io::Error::other(format!("the address of node {member} is unknown")))
     }
 }
@@ -135,7 +126,7 @@ impl Node for NodeAdapter {
         forwarded_user: Option<&str>,
         database: &str,
     ) -> (Rights, Option<Arc<str>>) {
-        let (users, claim) = (&self.context().users, permit::claim(credentials));
+        let (users, claim) = (&self.context.users, permit::claim(credentials));
         let found = users.rights_and_name(&caller.caller, &claim, forwarded_user, database);
         let (rights, name) = found.await;
         (permit::rights(rights), name)
@@ -149,7 +140,7 @@ impl Node for NodeAdapter {
         database: &str,
     ) -> Permit {
         permit::issue(
-            &self.context().users,
+            &self.context.users,
             caller,
             credentials,
             forwarded,
@@ -159,14 +150,14 @@ impl Node for NodeAdapter {
     }
 
     async fn forwarded_caller(&self, caller: &HttpCaller, description: &str) -> Option<HttpCaller> {
-        let users = &self.context().users;
+        let users = &self.context.users;
         let mut original = caller.clone();
         original.caller = users.forwarded_caller(&caller.caller, description).await?;
         Some(original)
     }
 
     fn login_error(&self) -> Option<String> {
-        self.context().users.login_error()
+        self.context.users.login_error()
     }
 
     async fn open_for(
@@ -175,7 +166,7 @@ impl Node for NodeAdapter {
         database: &str,
         reads: ReadConsistency,
     ) -> Result<WebSession, Failure> {
-        WebSession::open(self.context(), &self.pool, permit, database, reads).await
+        WebSession::open(&self.context, &self.pool, permit, database, reads).await
     }
 
     /// Without a permit nothing can be opened.
@@ -199,11 +190,11 @@ impl Node for NodeAdapter {
     fn status(&self) -> Status {
         let handle = self.handle();
         let status = handle.status();
-        let members = status.configuration.iter();
-        let members = members.flat_map(|configuration| configuration.members());
-        let members = members.map(|member| (member.id, member.address.clone(), role(member.role)));
-        let (store, address) = (&handle.store, &self.parts.identity.address);
-        let scheme = match self.context().certificates {
+        let members = status.members().iter();
+        let members = members.map(|it| (it.id, it.address.clone(), role(it.role)));
+        let members = members.collect();
+        let (store, address) = (&handle.store, &self.context.peering.identity.address);
+        let scheme = match self.context.certificates {
             Some(_) => "https",
             None => "http",
         };
@@ -220,7 +211,7 @@ impl Node for NodeAdapter {
             last: status.last,
             committed: status.committed,
             applied: status.applied,
-            members: members.collect(),
+            members,
             directory: store.space.directory().display().to_string(),
             directory_bytes: metrics::log_bytes(store) + metrics::databases_bytes(handle),
         }
@@ -228,17 +219,17 @@ impl Node for NodeAdapter {
 
     async fn dial(&self, member: u64) -> io::Result<Watched> {
         let address = self.address_of(member)?;
-        self.parts.calls.open_watched(&address).await
+        self.context.peering.calls.open_watched(&address).await
     }
 
     async fn dial_within(&self, member: u64, timeout: Duration) -> io::Result<Watched> {
-        let (address, calls) = (self.address_of(member)?, &self.parts.calls);
+        let (address, calls) = (self.address_of(member)?, &self.context.peering.calls);
         calls.open_watched_within(&address, timeout).await
     }
 
     fn latency(&self) -> Duration {
         // See `Options::latency`.
-        self.context().heartbeat / 10
+        self.context.options.heartbeat() / 10
     }
 
     async fn remove(&self, member: u64) -> Result<(), Failure> {
@@ -265,15 +256,15 @@ impl Node for NodeAdapter {
         reads: ReadConsistency,
         file: &mut impl Chunks,
     ) -> Result<(), Failure> {
-        files::export(self.context(), database, reads, file).await
+        files::export(&self.context, database, reads, file).await
     }
 
     fn horizon(&self) -> Option<Horizon> {
-        Some(self.context().handle.horizon())
+        Some(self.context.handle.horizon())
     }
 
     async fn resolve(&self, database: &str, ticket: Ticket) -> Option<Outcome> {
-        self.context().handle.resolve(database, ticket).await
+        self.context.handle.resolve(database, ticket).await
     }
 
     async fn replica_generation(&self, database: &str, may_create: bool) -> Result<u32, Failure> {
@@ -292,7 +283,7 @@ impl Node for NodeAdapter {
         let snapshot = Box::pin(self.replicas.start_of(database, generation)).await;
         files::export_for_replica(
             snapshot.map_err(|it| http_failure(it.unchanged()))?,
-            self.context().page_size,
+            self.context.options.page_size,
             file,
         )
         .await
@@ -328,7 +319,7 @@ impl Node for NodeAdapter {
         file: &mut Upload,
         user: Option<Arc<str>>,
     ) -> Result<(), Refusal> {
-        files::import(self.context(), database, file, user).await
+        files::import(&self.context, database, file, user).await
     }
 
     fn checks(&self) -> Vec<Check> {
@@ -336,7 +327,7 @@ impl Node for NodeAdapter {
     }
 
     fn metrics(&self) -> Vec<Family> {
-        metrics::families(self.context(), &self.history, self.started)
+        metrics::families(&self.context, &self.history, self.started)
     }
 
     async fn readable(
@@ -345,14 +336,14 @@ impl Node for NodeAdapter {
         credentials: &Credentials,
         databases: BTreeSet<String>,
     ) -> BTreeSet<String> {
-        let users = &self.context().users;
+        let users = &self.context.users;
         users
             .readable(&caller.caller, &permit::claim(credentials), databases)
             .await
     }
 
     fn report(&self) -> Report {
-        self.history.report(self.context(), self.status())
+        self.history.report(&self.context, self.status())
     }
 
     fn peer_versions(&self) -> std::collections::BTreeMap<u64, String> {
@@ -361,7 +352,7 @@ impl Node for NodeAdapter {
     }
 
     fn protection(&self) -> ferrolite_http::Protection {
-        super::overview::protection(self.context())
+        super::overview::protection(&self.context)
     }
 
     fn statements(&self) -> Vec<StatementStats> {

@@ -94,17 +94,13 @@ impl History {
                         return;
                     }
                     let status = status.borrow_and_update();
-                    let leader = status.leader.as_ref().map(|(id, _)| *id);
                     // Only voters learn why an election has begun.
-                    let mut own = status.configuration.iter().filter_map(|it| it.member(handle.node.id));
-                    let is_failover = status.metrics.transfer_term != status.term && own.any(|it| it.role == Role::Voter);
-                    self.0.lock().note_leader(leader, is_failover, Instant::now());
+                    let own = status.member(handle.node.id);
+                    let is_failover = status.metrics.transfer_term != status.term && own.is_some_and(|it| it.role == Role::Voter);
+                    self.0.lock().note_leader(status.leader_id(), is_failover, Instant::now());
                 }
                 _ = spans.tick() => {
-                    let committed = {
-                        let status = handle.status.borrow();
-                        status.leads.then_some(status.committed)
-                    };
+                    let committed = handle.with_status(|it| it.leads.then_some(it.committed));
                     self.0.lock().end_span(&handle.store.counters, committed);
                 }
             }

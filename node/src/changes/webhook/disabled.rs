@@ -2,9 +2,11 @@
 //!
 //! The node still captures changes, and serves them to the leader that delivers them.
 
+use std::sync::Arc;
+
 use tokio::sync::watch;
 
-use super::remote::Members;
+use crate::peers::Peering;
 use crate::replica::handle::Handle;
 
 /// A webhook cannot be configured.
@@ -13,6 +15,6 @@ pub(crate) enum WebhookConfig {}
 
 pub(crate) async fn until_begun(_: &Handle, _: Option<watch::Receiver<bool>>) {}
 
-pub(crate) async fn run(_: Handle, _: Members, config: WebhookConfig, _: watch::Sender<bool>) {
+pub(crate) async fn run(_: Arc<Peering>, config: WebhookConfig, _: watch::Sender<bool>) {
     match config {}
 }

@@ -10,6 +10,7 @@ mod payload;
 mod progress;
 mod source;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_consensus::NodeId;
@@ -22,10 +23,10 @@ pub use self::config::WebhookConfig;
 use self::gap::{Gap, Reason};
 use self::payload::{Message, Sender};
 use self::source::{Source, Sources};
-use super::remote::Members;
 use super::resume::position_after;
 use super::{Batch, first, follow};
 use crate::journal::history::UNKNOWN;
+use crate::peers::Peering;
 use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
 
@@ -52,13 +53,8 @@ pub(crate) async fn until_begun(handle: &Handle, begun: Option<watch::Receiver<b
 }
 
 /// Delivers for as long as the node runs, whenever it leads. Sets `begun` once delivery has a starting position.
-pub(crate) async fn run(
-    handle: Handle,
-    members: Members,
-    config: WebhookConfig,
-    begun: watch::Sender<bool>,
-) {
-    let webhook = &handle.journal.webhook;
+pub(crate) async fn run(peering: Arc<Peering>, config: WebhookConfig, begun: watch::Sender<bool>) {
+    let (handle, webhook) = (&peering.handle, &peering.handle.journal.webhook);
     webhook.update(|state| state.database.clone_from(&config.database));
     loop {
         if !handle.status.borrow().serves {
@@ -73,23 +69,23 @@ pub(crate) async fn run(
             return;
         }
         webhook.update(|state| state.delivers = true);
-        if let Err(failure) = deliver(&handle, &members, &config, &begun).await
+        if let Err(failure) = deliver(&peering, &config, &begun).await
             && !failure.is_leadership_error()
             && !handle.journal.is_ending()
         {
-            failed(&handle, failure.message);
+            failed(handle, failure.message);
         }
-        pause_while_leading(&handle, PAUSE).await;
+        pause_while_leading(handle, PAUSE).await;
     }
 }
 
 /// Delivers until this node loses leadership or an error occurs.
 async fn deliver(
-    handle: &Handle,
-    members: &Members,
+    peering: &Peering,
     config: &WebhookConfig,
     begun: &watch::Sender<bool>,
 ) -> Result<(), Failure> {
+    let handle = &peering.handle;
     let position = begin(handle, config).await?;
     begun.send_replace(true);
     let sender = Sender::new(config).map_err(|reason| Failure::new(ErrorCode::ERROR, reason))?;
@@ -107,7 +103,7 @@ async fn deliver(
     deliverer.advance(position);
     let sources = Sources {
         handle,
-        members,
+        peering,
         database: &config.database,
     };
     deliverer.run(&sources).await

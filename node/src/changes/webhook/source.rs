@@ -8,9 +8,10 @@ use ferrolite_wire::{ChangesFrom, ErrorCode};
 use tokio::time::Instant;
 
 use super::gap::{Gap, Reason};
-use crate::changes::remote::{Members, Remote, subscription};
+use crate::changes::remote::{Remote, subscription};
 use crate::changes::{Batch, Feed, Subscription, first, follow};
 use crate::journal::history::UNKNOWN;
+use crate::peers::Peering;
 use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
 
@@ -61,7 +62,7 @@ impl Source {
 /// The nodes that may have the changes of a database.
 pub(super) struct Sources<'s> {
     pub(super) handle: &'s Handle,
-    pub(super) members: &'s Members,
+    pub(super) peering: &'s Peering,
     pub(super) database: &'s str,
 }
 
@@ -81,13 +82,10 @@ impl Sources<'_> {
     }
 
     async fn open(&self, node: NodeId, subscription: Subscription) -> Result<Source, Failure> {
-        let Self {
-            handle, members, ..
-        } = *self;
-        let reader = match node == handle.id {
-            true => Reader::Local(Box::new(Feed::begin(handle, subscription).await?)),
+        let reader = match node == self.handle.id {
+            true => Reader::Local(Box::new(Feed::begin(self.handle, subscription).await?)),
             false => Reader::Remote(Box::new(
-                Remote::open(handle, members, node, subscription).await?,
+                Remote::open(self.peering, node, subscription).await?,
             )),
         };
         let mut source = Source {
@@ -102,7 +100,7 @@ impl Sources<'_> {
     /// This node, then the other members that replicate the log.
     fn nodes(&self) -> Vec<NodeId> {
         let (own, status) = (self.handle.id, self.handle.status());
-        let members = status.configuration.iter().flat_map(|it| it.members());
+        let members = status.members().iter();
         let others = members.filter(|it| it.id != own && it.role != Role::Spare);
         std::iter::once(own).chain(others.map(|it| it.id)).collect()
     }
@@ -162,9 +160,7 @@ impl Sources<'_> {
         nodes: Vec<NodeId>,
         after: Option<Position>,
     ) -> Result<(Source, FullPosition), Failure> {
-        let Self {
-            handle, database, ..
-        } = *self;
+        let (handle, database) = (self.handle, self.database);
         if first(handle, database).await?.is_none()
             && let Err(failure) = follow(handle, database).await
         {

@@ -180,7 +180,7 @@ impl Spare {
             }
             _ => return None,
         }
-        let was_following = before.is_spare && before.leader.as_ref().is_some_and(|it| it.0 == id);
+        let was_following = before.is_spare && before.leader_id() == Some(id);
         if !was_following {
             publish(term, None, &members);
         }
@@ -231,7 +231,7 @@ impl Spare {
                 return Some(Following { leader, client });
             }
         }
-        let members = status.configuration.iter().flat_map(|all| all.members());
+        let members = status.members().iter();
         let members: Vec<_> = members.filter(|it| it.id != self.handle.id).collect();
         let mut addresses: BTreeSet<String> = members.iter().map(|it| it.address.clone()).collect();
         addresses.extend(self.addresses.announced());

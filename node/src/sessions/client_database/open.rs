@@ -166,10 +166,7 @@ pub(crate) async fn wait_until_serving(handle: &Handle, timeout: Duration) -> Re
 /// Fails unless the database exists on this leader. "No database" is the result of a read, so it needs the same proof:
 /// the node's files were complete, and no other leader can have created the database.
 pub(crate) async fn require_database(handle: &Handle, name: &str) -> Result<(), Failure> {
-    let (term, serves) = {
-        let status = handle.status.borrow();
-        (status.term, status.serves)
-    };
+    let (term, serves) = handle.with_status(|it| (it.term, it.serves));
     let (looker, wanted) = (handle.clone(), name.to_owned());
     if run_blocking(move || looker.has_database(&wanted)).await?? {
         return Ok(());

@@ -124,10 +124,7 @@ impl ClientDatabase {
                 SessionState::Open(_) | SessionState::Away => return Ok(()),
                 SessionState::Parked(_) => true,
             };
-            let (leads, serves) = {
-                let status = self.handle.status.borrow();
-                (status.leads, status.serves)
-            };
+            let (leads, serves) = self.handle.with_status(|it| (it.leads, it.serves));
             if !leads {
                 return Err(Failure::not_leader());
             }
