@@ -249,37 +249,24 @@ pub(crate) enum FreshnessMessage {
 
 impl FreshnessMessage {
     fn encode(self) -> Bytes {
+        let (kind, number) = match self {
+            Self::Question { number } => (FRESHNESS_QUESTION, number),
+            Self::Answer { number, .. } => (FRESHNESS_ANSWER, number),
+            Self::WhichDomain => (FRESHNESS_QUESTION, DOMAIN_QUERY),
+            Self::Domain(domain) => (FRESHNESS_DOMAIN, domain),
+        };
         let mut out = BytesMut::with_capacity(19);
-        out.put_u8(FRESHNESS);
-        out.put_u8(FRESHNESS_VERSION);
-        match self {
-            Self::Question { number } => {
-                out.put_u8(FRESHNESS_QUESTION);
-                out.put_u64_le(number);
-            }
-            Self::Answer { number, commit } => {
-                out.put_u8(FRESHNESS_ANSWER);
-                out.put_u64_le(number);
-                out.put_u64_le(commit);
-            }
-            Self::WhichDomain => {
-                out.put_u8(FRESHNESS_QUESTION);
-                out.put_u64_le(DOMAIN_QUERY);
-            }
-            Self::Domain(domain) => {
-                out.put_u8(FRESHNESS_DOMAIN);
-                out.put_u64_le(domain);
-            }
+        out.put_slice(&[FRESHNESS, FRESHNESS_VERSION, kind]);
+        out.put_u64_le(number);
+        if let Self::Answer { commit, .. } = self {
+            out.put_u64_le(commit);
         }
         out.freeze()
     }
 
     /// Decodes a message that begins with [`FRESHNESS`]. Returns `None` if it is malformed or of a later version.
-    fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let head = [bytes.try_get_u8().ok()?, bytes.try_get_u8().ok()?];
-        if head != [FRESHNESS, FRESHNESS_VERSION] {
-            return None;
-        }
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut bytes = bytes.strip_prefix(&[FRESHNESS, FRESHNESS_VERSION])?;
         let kind = bytes.try_get_u8().ok()?;
         let number = bytes.try_get_u64_le().ok()?;
         let message = match kind {

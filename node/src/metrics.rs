@@ -21,6 +21,7 @@ use self::round_trips::RoundTrips;
 use self::sizes::Sizes;
 use self::statement_stats::StatementTable;
 pub(crate) use self::transactions::{Client, Transactions};
+use crate::sys::clock::{micros, unix_time};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -56,11 +57,17 @@ impl Counters {
         }
     }
 
+    pub(crate) fn note_mismatch(&self) {
+        self.state_mismatches.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_repair(&self) {
+        self.repaired_pages.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Records that a client has received a complete export.
     pub(crate) fn copied(&self) {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = now.unwrap_or_default().as_secs();
-        self.copied.store(now, Ordering::Relaxed);
+        self.copied.store(unix_time().as_secs(), Ordering::Relaxed);
     }
 
     /// The time of the last complete export, if any.
@@ -139,17 +146,15 @@ fn bucket(micros: u64) -> usize {
 
 /// The exclusive upper bound of a bucket, in microseconds.
 fn end(bucket: usize) -> u64 {
-    let (doublings, after) = (
-        bucket / BUCKETS_PER_DOUBLING,
-        bucket % BUCKETS_PER_DOUBLING + 1,
-    );
+    let doublings = bucket / BUCKETS_PER_DOUBLING;
+    let after = bucket % BUCKETS_PER_DOUBLING + 1;
     (((BUCKETS_PER_DOUBLING + after) as u64) << doublings).div_ceil(BUCKETS_PER_DOUBLING as u64)
 }
 
 impl Histogram {
     /// Records one duration.
     pub(crate) fn record(&self, took: Duration) {
-        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        let micros = micros(took);
         if let Some(bucket) = self.buckets.get(bucket(micros)) {
             bucket.fetch_add(1, Ordering::Relaxed);
         }

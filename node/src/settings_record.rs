@@ -13,6 +13,7 @@ use ferrolite_wal::backend::Backend;
 use parking_lot::Mutex;
 
 use crate::record_file;
+use crate::sys::clock::micros;
 
 const FILE: &str = "settings";
 const MAGIC: &[u8; 8] = b"FRLTSETS";
@@ -69,8 +70,7 @@ impl Record {
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let mut bytes = MAGIC.to_vec();
         bytes.put_u32_le(VERSION);
-        let stopped_at = self.stopped_at.unwrap_or_default().as_micros();
-        bytes.put_u64_le(u64::try_from(stopped_at).unwrap_or(u64::MAX));
+        bytes.put_u64_le(self.stopped_at.map_or(0, micros));
         for (setting, arguments) in &self.settings {
             bytes.put_u8(*setting as u8);
             bytes.put_u32_le(count(arguments.len()));

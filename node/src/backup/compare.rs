@@ -3,7 +3,6 @@
 //! Only evidence that Raft rules out within one cluster counts as a fork, so a failover, a restart or a snapshot
 //! install never does.
 
-use std::fmt;
 use std::sync::Arc;
 
 use ferrolite_backup::{Cluster, Codec, Entry, History, LogObject, LogRange};
@@ -23,15 +22,19 @@ pub(super) enum Verdict {
 }
 
 /// Why a history is not this node's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Fork {
     /// The backup has a different entry at this index.
+    #[error("log entry {0} in the backup differs from this cluster's")]
     Differs(Index),
     /// The backup has this entry, which the cluster has not committed.
+    #[error("the backup has log entry {0}, which this cluster has not committed")]
     Ahead(Index),
     /// A copy of this data directory uploaded this entry.
+    #[error("a copy of this node's data directory uploaded log entry {0}")]
     WrittenByCopy(Index),
     /// No history is contradicted or confirmed, and another copy of the cluster is known to exist.
+    #[error("cannot determine from the log which backup history belongs to this cluster")]
     Ambiguous,
 }
 
@@ -41,28 +44,6 @@ impl Fork {
         match self {
             Self::Differs(index) | Self::Ahead(index) | Self::WrittenByCopy(index) => index,
             Self::Ambiguous => Index::MAX,
-        }
-    }
-}
-
-impl fmt::Display for Fork {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Differs(index) => write!(
-                f,
-                "log entry {index} in the backup differs from this cluster's"
-            ),
-            Self::Ahead(index) => write!(
-                f,
-                "the backup has log entry {index}, which this cluster has not committed"
-            ),
-            Self::WrittenByCopy(index) => write!(
-                f,
-                "a copy of this node's data directory uploaded log entry {index}"
-            ),
-            Self::Ambiguous => f.write_str(
-                "cannot determine from the log which backup history belongs to this cluster",
-            ),
         }
     }
 }

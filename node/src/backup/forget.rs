@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use ferrolite_backup::{Archive, Cluster};
+use tokio::task::JoinHandle;
 
 use super::restore::Backup;
 use crate::error::Error;
@@ -33,28 +34,21 @@ impl Backup {
     /// Returns an error if the bucket is unreachable or rejects a request.
     pub async fn forget_history(&self, archive: &Archive) -> Result<u64, Error> {
         let names = archive.everything();
-        let mut in_flight = VecDeque::new();
+        let mut in_flight = VecDeque::<JoinHandle<Result<(), ferrolite_backup::Error>>>::new();
         let mut deleted = 0;
         for name in names {
-            if in_flight.len() == MAX_CONCURRENT_DELETES {
-                done(in_flight.pop_front()).await?;
+            if in_flight.len() == MAX_CONCURRENT_DELETES
+                && let Some(oldest) = in_flight.pop_front()
+            {
+                oldest.await.map_err(|_| Error::Stopped)??;
             }
             let (bucket, key) = (Arc::clone(&self.bucket), archive.key(&name));
             in_flight.push_back(tokio::spawn(async move { bucket.delete(&key).await }));
             deleted += 1;
         }
-        while !in_flight.is_empty() {
-            done(in_flight.pop_front()).await?;
+        for deletion in in_flight {
+            deletion.await.map_err(|_| Error::Stopped)??;
         }
         Ok(deleted)
     }
-}
-
-type Deletion = tokio::task::JoinHandle<Result<(), ferrolite_backup::Error>>;
-
-async fn done(deletion: Option<Deletion>) -> Result<(), Error> {
-    if let Some(deletion) = deletion {
-        deletion.await.map_err(|_| Error::Stopped)??;
-    }
-    Ok(())
 }

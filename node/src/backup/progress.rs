@@ -95,7 +95,7 @@ impl BackupStatus {
 }
 
 /// See the [module](self).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Progress {
     /// The backup location.
     pub(crate) place: String,
@@ -114,10 +114,7 @@ impl Progress {
         Self {
             place,
             delay,
-            doing: watch::Sender::default(),
-            requests: AtomicU64::new(0),
-            is_urgent: AtomicBool::new(false),
-            wake: Notify::new(),
+            ..Self::default()
         }
     }
 

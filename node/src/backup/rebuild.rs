@@ -261,10 +261,7 @@ impl Rebuilt {
             file.write_all_at(&ROLLBACK_JOURNAL, VERSIONS_OFFSET)?;
             file.sync_all()
         })
-        .map_err(|source| Error::Io {
-            what: format!("writing {}", path.display()),
-            source,
-        })?;
+        .map_err(|error| Error::io(format!("writing {}", path.display()), error))?;
         Ok(path)
     }
 
@@ -275,10 +272,7 @@ impl Rebuilt {
     /// Returns an error if a file system operation fails.
     pub fn take(&self, database: &str, to: &Path) -> Result<(), Error> {
         let from = self.file(database)?;
-        let failed = |source| Error::Io {
-            what: format!("moving {database} to {}", to.display()),
-            source,
-        };
+        let failed = |error| Error::io(format!("moving {database} to {}", to.display()), error);
         paths::replace(&from, to)
             .and_then(|()| sync_directory(paths::parent(to)))
             .map_err(failed)

@@ -22,6 +22,7 @@ use super::resume::Start;
 use super::tail::Tail;
 use super::upload_record::UploadRecord;
 use crate::replica::handle::Handle;
+use crate::sys::clock::micros;
 
 /// The initial and the maximum delay after a failure. The delay doubles each time.
 const BACKOFF_BOUNDS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
@@ -332,7 +333,6 @@ impl Shipper {
 
     /// The current time on this node's wall clock.
     pub(super) fn now(&self) -> Time {
-        let now = self.handle.store.wall_clock().as_micros();
-        Time::from_micros(u64::try_from(now).unwrap_or(u64::MAX))
+        Time::from_micros(micros(self.handle.store.wall_clock()))
     }
 }

@@ -7,7 +7,6 @@
 
 mod watch;
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -23,25 +22,16 @@ use crate::replica::handle::Handle;
 use crate::settings_record::{Setting, SettingsRecord};
 
 /// Why committed writes do not reach the backup. The description is safe to show to any user.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Stop {
+    #[error("the leader, node {0}, runs without --backup")]
     LeaderWithoutBackup(NodeId),
+    #[error("uploads are failing")]
     Failing,
+    #[error("uploads make no progress")]
     Stalled,
+    #[error("the leader's uploader has crashed; restart that node")]
     Ended,
-}
-
-impl fmt::Display for Stop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::LeaderWithoutBackup(id) => {
-                write!(f, "the leader, node {id}, runs without --backup")
-            }
-            Self::Failing => f.write_str("uploads are failing"),
-            Self::Stalled => f.write_str("uploads make no progress"),
-            Self::Ended => f.write_str("the leader's uploader has crashed; restart that node"),
-        }
-    }
 }
 
 /// The state of the backup, as far as this node knows it. A follower only knows whether the leader has one.

@@ -15,7 +15,6 @@ pub(crate) mod resume;
 #[cfg_attr(not(feature = "webhook"), path = "webhook/disabled.rs")]
 pub(crate) mod webhook;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -32,7 +31,7 @@ use self::lag_check::LagCheck;
 use crate::journal::{Cursor, FOLLOWED, ReadError, SWITCH, Stored};
 use crate::replica::handle::Handle;
 use crate::sessions::client_database::{ClientDatabase, OpenOptions, require_database};
-use crate::sessions::export::run_blocking;
+use crate::sessions::export::{has_database, run_blocking};
 use crate::sessions::failure::Failure;
 
 /// The interval between heartbeats on an idle feed.
@@ -289,7 +288,7 @@ async fn keep(handle: &Handle, name: &str, may: bool) -> Result<(), Failure> {
 async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
     if name.starts_with("ferrolite.") {
         let message = format!("{name:?} is a system database and has no change feed");
-        return Err(Failure::new(ErrorCode::MISUSE, message));
+        return Err(Failure::misuse(message));
     }
     let mut switch = switch(handle);
     switch.exec_text(FOLLOWED, Vec::new()).await?;
@@ -316,9 +315,7 @@ async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
 
 /// Disables capture for a database.
 pub(crate) async fn end(handle: &Handle, name: &str) -> Result<(), Failure> {
-    let looker = handle.clone();
-    let is_known = run_blocking(move || looker.has_database(SWITCH)).await??;
-    if !is_known {
+    if !has_database(handle, SWITCH).await? {
         handle.confirm().await?;
         return Ok(());
     }
@@ -333,12 +330,6 @@ pub(crate) async fn end(handle: &Handle, name: &str) -> Result<(), Failure> {
 
 /// Opens [`SWITCH`] for the node's own writes.
 fn switch(handle: &Handle) -> ClientDatabase {
-    let options = OpenOptions {
-        name: SWITCH,
-        level: Level::Write,
-        staleness: None,
-        busy_timeout: WAIT_TIMEOUT,
-        interrupts: Arc::default(),
-    };
+    let options = OpenOptions::new(SWITCH, Level::Write, None, WAIT_TIMEOUT);
     ClientDatabase::lazy(handle, options)
 }

@@ -177,7 +177,7 @@ struct State {
 }
 
 /// The databases that are open for stale reads; see the [module](self).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct FollowerReads {
     state: Mutex<State>,
     /// Wakes the feed.
@@ -194,12 +194,8 @@ impl FollowerReads {
     /// after `idle`.
     pub(crate) fn new(idle: Duration) -> Self {
         Self {
-            state: Mutex::default(),
-            changed: Condvar::new(),
-            #[cfg(feature = "simulation")]
-            bell: Notify::new(),
             idle,
-            written: Mutex::default(),
+            ..Self::default()
         }
     }
 
@@ -242,12 +238,7 @@ impl FollowerReads {
 
     /// Returns the open databases.
     pub(crate) fn all(&self) -> Vec<Arc<FollowedDatabase>> {
-        self.state
-            .lock()
-            .databases
-            .values()
-            .map(Arc::clone)
-            .collect()
+        self.state.lock().databases.values().cloned().collect()
     }
 
     /// Records that the replica has applied the log up to `index`.

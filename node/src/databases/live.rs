@@ -19,7 +19,6 @@ mod write_predictor;
 
 use std::any::Any;
 use std::collections::VecDeque;
-use std::fmt;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -60,14 +59,7 @@ struct Unwritten {
 }
 
 /// A value owned by a higher layer, which lives as long as the database is open.
-#[derive(Default)]
-struct Extension(OnceLock<Arc<dyn Any + Send + Sync>>);
-
-impl fmt::Debug for Extension {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Extension")
-    }
-}
+type Extension = OnceLock<Arc<dyn Any + Send + Sync>>;
 
 /// A database that is open on the leader; see the [module](self).
 #[derive(Debug)]
@@ -132,7 +124,7 @@ impl LiveDatabase {
     /// slots hold other types.
     pub(crate) fn extension<T: Any + Default + Send + Sync>(&self) -> Option<Arc<T>> {
         self.extensions.iter().find_map(|slot| {
-            let extension = slot.0.get_or_init(|| Arc::new(T::default()));
+            let extension = slot.get_or_init(|| Arc::new(T::default()));
             Arc::clone(extension).downcast().ok()
         })
     }

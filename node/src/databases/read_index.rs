@@ -44,7 +44,7 @@ pub(crate) enum Step {
     Wait,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
     /// The number of queries so far.
     sent: u64,
@@ -73,10 +73,8 @@ impl ReadIndex {
             first,
             timeout: max_election_timeout.saturating_mul(2).max(MIN_TIMEOUT),
             state: Mutex::new(State {
-                sent: 0,
-                in_flight: None,
-                confirmed: None,
                 leaderless_since: Some(Instant::now()),
+                ..State::default()
             }),
             changed: Notify::new(),
         }

@@ -54,10 +54,7 @@ impl Host for NodeHost {
     fn servers(&self) -> Vec<String> {
         let status = self.status.borrow();
         let leader = status.leader.iter().map(|(_, address)| address);
-        let others = status
-            .members()
-            .iter()
-            .filter(|member| member.id != self.id);
+        let others = status.members().iter().filter(|it| it.id != self.id);
         let known = leader
             .chain([&self.address])
             .chain(others.map(|member| &member.address))

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use ferrolite_memory::Account;
+use ferrolite_memory::{Account, Charge, Exhausted, Purpose};
 use ferrolite_sql::{Limits, Resources};
 use parking_lot::Mutex;
 
@@ -89,6 +89,13 @@ impl MemoryPlan {
             statement_limits,
             _process: process,
         }
+    }
+
+    /// Charges memory that is in use from now on, if the account has room for it.
+    pub(crate) fn hold(&self, purpose: Purpose, bytes: usize) -> Result<Charge, Exhausted> {
+        let mut charge = self.account.reserve(purpose, bytes)?;
+        charge.settle(bytes);
+        Ok(charge)
     }
 }
 

@@ -127,7 +127,8 @@ pub(crate) enum Workers {
 }
 
 /// The work panicked.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub(crate) struct Panicked(String);
 
 impl From<&(dyn std::any::Any + Send)> for Panicked {
@@ -140,12 +141,6 @@ impl From<&(dyn std::any::Any + Send)> for Panicked {
             "it panicked with the message {:?}",
             message.unwrap_or_default()
         ))
-    }
-}
-
-impl fmt::Display for Panicked {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

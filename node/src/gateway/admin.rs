@@ -14,7 +14,7 @@ use ferrolite_wire::{ErrorCode, NodeInfo, NodesFormat, Request, Response, Secret
 use super::{Connection, find};
 use crate::replica::event::Event;
 use crate::sessions::client_database::require_database;
-use crate::sessions::export::run_blocking;
+use crate::sessions::export::has_database;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
@@ -84,7 +84,7 @@ impl Connection {
                 if let Err(fault) = handle.check_address(&address)
                     && handle.address_of(id).as_ref() != Some(&address)
                 {
-                    return Err(Failure::new(ErrorCode::MISUSE, fault));
+                    return Err(Failure::misuse(fault));
                 }
                 self.change(Change::Add(Member::new(id, Role::Spare, address)), false)
                     .await?;
@@ -165,16 +165,17 @@ impl Connection {
 
     /// The node's status, restricted to what the client may see.
     async fn status_json(&self) -> String {
+        let (context, handle) = (&*self.context, &self.context.handle);
         let rights = self.access.rights("").await;
         let mut open = Vec::new();
-        for database in self.context.handle.following.all() {
+        for database in handle.following.all() {
             let name = &database.live.name;
             if self.access.rights(name).await.database >= Level::Read {
                 open.push(name.clone());
             }
         }
-        let status = self.context.handle.status();
-        let role = match self.context.handle.role() {
+        let (status, store) = (handle.status(), &handle.store);
+        let role = match handle.role() {
             Some(Role::Voter) => "voter",
             Some(Role::Standby) => "standby",
             Some(Role::Spare) => "spare",
@@ -183,7 +184,7 @@ impl Connection {
         let roles = status.roles.map(
             |targets| serde_json::json!({ "voters": targets.voters, "standbys": targets.standbys }),
         );
-        let disk = self.context.handle.store.space.seen();
+        let disk = store.space.seen();
         let disk = disk.map(|(space, reserve_bytes)| {
             serde_json::json!({
                 "free_bytes": space.free,
@@ -192,17 +193,14 @@ impl Connection {
             })
         });
         let (leader_id, leader_address) = status.leader.clone().unwrap_or_default();
-        let store = &self.context.handle.store;
-        let (run, mismatches) = (
-            store.run(),
-            store.counters.state_mismatches.load(Ordering::Relaxed),
-        );
+        let run = store.run();
+        let mismatches = store.counters.state_mismatches.load(Ordering::Relaxed);
         let mut state = serde_json::json!({
             "instance": { "directory": run.directory, "process": run.process },
             "state_mismatches": { "total": mismatches, "blocking": status.has_mismatch },
             "version": env!("CARGO_PKG_VERSION"),
-            "peer_versions": self.context.handle.peer_versions.of(status.configuration.as_ref()),
-            "id": self.context.handle.id,
+            "peer_versions": handle.peer_versions.of(status.configuration.as_ref()),
+            "id": handle.id,
             "cluster": (status.cluster != 0).then(|| format!("{:032x}", status.cluster)),
             "bootstrap": status.bootstrap_token,
             "role": role,
@@ -211,7 +209,7 @@ impl Connection {
             "term": status.term,
             "leader": { "id": leader_id, "address": leader_address },
             "log": {
-                "first": self.context.handle.store.log.first_index(),
+                "first": store.log.first_index(),
                 "last": status.last,
                 "committed": status.committed,
                 "applied": status.applied,
@@ -220,27 +218,23 @@ impl Connection {
             "roles": roles,
             "halted": status.halted,
             "disk": disk,
-            "backup": self.context.backup.as_ref().map(|it| it.to_json(&self.context.handle)),
-            "backup_health": self.context.backup_health.assess().map(|it| it.to_json()),
-            "missing_settings": self.context.settings.missing_names(),
-            "webhook": self.context.handle.journal.webhook.snapshot().map(|it| it.to_json()),
+            "backup": context.backup.as_ref().map(|it| it.to_json(handle)),
+            "backup_health": context.backup_health.assess().map(|it| it.to_json()),
+            "missing_settings": context.settings.missing_names(),
+            "webhook": handle.journal.webhook.snapshot(),
             "raft": super::raft_metrics::status(&status),
         });
-        if let Some(state) = state.as_object_mut().filter(|_| self.context.is_non_voter) {
-            state.insert("non_voter".to_owned(), true.into());
-        }
-        if let (Some(state), Some((encryption, _))) =
-            (state.as_object_mut(), &self.context.encryption)
-        {
-            state.insert(
-                "encryption".to_owned(),
-                encryption.to_json(self.context.options.has_plain_backup()),
-            );
-        }
-        if let (Some(state), Some(fault)) =
-            (state.as_object_mut(), self.context.handle.vitals.fault())
-        {
-            state.insert("unhealthy".to_owned(), fault.to_string().into());
+        if let Some(state) = state.as_object_mut() {
+            if context.is_non_voter {
+                state.insert("non_voter".to_owned(), true.into());
+            }
+            if let Some((encryption, _)) = &context.encryption {
+                let encryption = encryption.to_json(context.options.has_plain_backup());
+                state.insert("encryption".to_owned(), encryption);
+            }
+            if let Some(fault) = handle.vitals.fault() {
+                state.insert("unhealthy".to_owned(), fault.to_string().into());
+            }
         }
         for pointer in ERROR_TEXTS.into_iter().filter(|_| !rights.cluster) {
             if let Some(text) = state.pointer_mut(pointer).filter(|text| text.is_string()) {
@@ -328,15 +322,10 @@ impl Connection {
             return Ok(written);
         }
         let (name, _) = Staleness::of_name(written)?;
-        if is_copied && name != written && self.has_database(written).await? {
+        if is_copied && name != written && has_database(&self.context.handle, written).await? {
             return Ok(written);
         }
         Ok(name)
-    }
-
-    async fn has_database(&self, name: &str) -> Result<bool, Failure> {
-        let (handle, name) = (self.context.handle.clone(), name.to_owned());
-        Ok(run_blocking(move || handle.has_database(&name)).await??)
     }
 
     /// Handles LOGIN.
@@ -419,13 +408,10 @@ pub(super) async fn client_cancelled(interrupts: &Interrupts) {
 
 fn check_member(id: u64, address: &str) -> Result<(), Failure> {
     if id == 0 {
-        return Err(Failure::new(ErrorCode::MISUSE, "node id must not be 0"));
+        return Err(Failure::misuse("node id must not be 0"));
     }
     if address.is_empty() {
-        return Err(Failure::new(
-            ErrorCode::MISUSE,
-            "node address must not be empty",
-        ));
+        return Err(Failure::misuse("node address must not be empty"));
     }
     Ok(())
 }

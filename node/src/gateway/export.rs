@@ -10,27 +10,21 @@ use ferrolite_wire::{DatabaseInfo, DumpFraming, Response};
 use super::Connection;
 use super::rows::BatchSink;
 use crate::changes::resume::export_position;
-use crate::sessions::export::run_blocking;
-use crate::sessions::export::{Export, PageSink, Pages};
+use crate::sessions::export::{Export, PageSink, Pages, has_database, run_blocking};
 use crate::sessions::failure::Failure;
 use crate::sessions::staleness::Staleness;
 
-/// Sends the pages of an export to the client.
-struct ExportSink<'c> {
-    connection: &'c mut Connection,
-}
-
-impl PageSink for ExportSink<'_> {
+/// Sends the pages as the responses to EXPORT.
+impl PageSink for Connection {
     async fn take(&mut self, pages: Pages) -> Result<(), Failure> {
-        let out = &mut self.connection.out;
-        out.push(&Response::ExportPages {
-            page_size: u64::from(self.connection.context.options.page_size),
+        self.out.push(&Response::ExportPages {
+            page_size: u64::from(self.context.options.page_size),
             total_pages: u64::from(pages.total),
             first_page: u64::from(pages.first),
             more: pages.has_more,
             pages: pages.content,
         })?;
-        let flushed = out.flush().await;
+        let flushed = self.out.flush().await;
         flushed.map_err(|error| super::output::gone(&error))
     }
 }
@@ -63,11 +57,8 @@ impl Connection {
     /// Splits the staleness parameter off a name, as in OPEN, unless a database has exactly that name. OPEN cannot
     /// address such a database, so an export is the only way to recover it.
     async fn read_name<'n>(&self, name: &'n str) -> Result<(&'n str, Option<Staleness>), Failure> {
-        if name.contains('?') {
-            let (handle, whole) = (self.context.handle.clone(), name.to_owned());
-            if run_blocking(move || handle.has_database(&whole)).await?? {
-                return Ok((name, None));
-            }
+        if name.contains('?') && has_database(&self.context.handle, name).await? {
+            return Ok((name, None));
         }
         Staleness::of_name(name)
     }
@@ -88,7 +79,7 @@ impl Connection {
         self.positions.exported = None;
         let copied = self.copy(name, staleness).await?;
         let position = export_position(&self.context.handle, copied.index).await?;
-        copied.send(&mut ExportSink { connection: self }).await?;
+        copied.send(self).await?;
         self.positions.exported = Some(position);
         Ok(())
     }

@@ -1,7 +1,6 @@
 //! Idle timeouts: limits how long a silent client can hold locks, snapshots and memory.
 
 use std::future::pending;
-use std::task::Poll;
 use std::time::Duration;
 
 use ferrolite_sql::BorrowedThread;
@@ -110,7 +109,7 @@ impl Connection {
             .databases
             .iter()
             .filter_map(ClientDatabase::keeps_write_lock_of);
-        let mut wanted: Vec<_> = kept
+        let wanted: Vec<_> = kept
             .map(|database| {
                 Box::pin(async move {
                     database.wanted().await;
@@ -118,13 +117,7 @@ impl Connection {
                 })
             })
             .collect();
-        std::future::poll_fn(|context| {
-            let mut ready = wanted
-                .iter_mut()
-                .map(|wanted| wanted.as_mut().poll(context));
-            ready.find(Poll::is_ready).unwrap_or(Poll::Pending)
-        })
-        .await
+        snapshots::first_of(wanted).await
     }
 
     /// Returns the next message of a client that blocks no others. During a long wait, the resources held for it are

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use ferrolite_sql::convert::ConversionOptions;
-use ferrolite_wire::{ErrorCode, Response};
+use ferrolite_wire::Response;
 
 use super::Connection;
 use crate::sessions::failure::Failure;
@@ -10,7 +10,7 @@ use crate::sessions::import::FileInfo;
 pub(super) use crate::sessions::import::{Import, ImportPreparation};
 
 fn no_import() -> Failure {
-    Failure::new(ErrorCode::MISUSE, "no import is in progress")
+    Failure::misuse("no import is in progress")
 }
 
 impl Connection {

@@ -98,18 +98,13 @@ pub(crate) async fn serve_in_process(
     functions: Option<SessionFunctions>,
 ) {
     // If memory is short, the client learns of that when it opens a database.
-    let mut charge = context
-        .handle
-        .store
-        .memory
-        .account
-        .charge(Purpose::Connections);
+    let node = Arc::clone(&context.handle.node);
+    let mut charge = node.store.memory.account.charge(Purpose::Connections);
     charge.settle(CONNECTION_BYTES);
     let caller = Caller {
         is_local: true,
         ..Caller::default()
     };
-    let node = Arc::clone(&context.handle.node);
     node.vitals
         .has_functions
         .fetch_or(functions.is_some(), Ordering::Relaxed);
@@ -397,8 +392,7 @@ impl Connection {
                 return self.query(db.into(), Text::Prepared(stmt), params).await;
             }
             Request::QuerySql { db, sql, params } => {
-                let sql = Arc::from(sql);
-                return self.query(db, Text::Sql { sql, at: 0 }, params).await;
+                return self.query(db, Text::sql(sql, 0), params).await;
             }
             Request::Run {
                 db,

@@ -1,7 +1,5 @@
 //! RUN: statements for drivers, whose results have declared types, exact values and a summary.
 
-use std::sync::Arc;
-
 use ferrolite_wire::run::{Column, ResultPart, Summary};
 use ferrolite_wire::{Response, Value};
 
@@ -53,8 +51,7 @@ impl Connection {
         if let Some(functions) = &self.functions {
             database.set_functions(functions.current());
         }
-        let (sql, at) = (Arc::from(sql), 0);
-        let text = Text::Sql { sql, at };
+        let text = Text::sql(sql, 0);
         database.expect_alone(&text).await?;
         if runs == 0 {
             let (head, _) = Box::pin(database.describe(&text)).await?;

@@ -30,6 +30,7 @@ const WRITE_BYTES: usize = 1 << 20;
 const CACHED_DATABASES: usize = 8;
 
 /// The state of the journal's writer.
+#[derive(Default)]
 pub(super) struct Decoder {
     /// The last entry that was scanned.
     seen: Index,
@@ -71,17 +72,8 @@ impl Decoder {
         let target = store.mark.target();
         let kept = segment_set.kept().filter(|(_, through)| *through >= target);
         let mut decoder = Self {
-            seen: 0,
-            loaded: 0,
             through: kept.as_ref().map_or(target, |(_, through)| *through),
-            open: Assembler::default(),
-            followed: BTreeSet::new(),
-            tracked: BTreeMap::new(),
-            cached: VecDeque::new(),
-            fingerprint: history::UNKNOWN,
-            fingerprints: Vec::new(),
-            records: Vec::new(),
-            is_short: false,
+            ..Self::default()
         };
         let switch = Tracked::load(store, SWITCH, decoder.through)?;
         decoder.fingerprint = journal.fingerprint(store, decoder.through);

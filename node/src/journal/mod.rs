@@ -31,7 +31,6 @@ pub(crate) mod webhook;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::SystemTime;
 
 use ferrolite_consensus::{ClusterId, Index};
 use ferrolite_wal::frames::TransactionId;
@@ -48,6 +47,7 @@ use crate::options::ChangePositions;
 use crate::storage::commit_times::CommitTimes;
 use crate::storage::pages::TransactionIds;
 use crate::storage::store::{CheckpointObserver, Store};
+use crate::sys::clock::{micros, unix_time};
 
 /// The database that lists the captured databases.
 pub(crate) const SWITCH: &str = ferrolite_users::schema::CHANGES_DATABASE;
@@ -277,8 +277,5 @@ fn unwritten(error: std::io::Error) -> Error {
 
 /// The Unix time in microseconds.
 fn now() -> u64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    since.map_or(0, |since| {
-        u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
-    })
+    micros(unix_time())
 }

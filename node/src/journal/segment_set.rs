@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 
 use super::history::UNKNOWN;
 use super::segment::{Kind, LOG_NAME, Record, Segment, damaged, put};
+use crate::sys::clock::micros;
 
 /// A segment is rotated when it reaches the size limit or the retention period divided by this number.
 const PARTS: u32 = 16;
@@ -500,10 +501,6 @@ impl State {
 
 fn name_of(number: u64) -> String {
     format!("{number:020}")
-}
-
-fn micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use ferrolite_consensus::{Index, NodeId};
 use parking_lot::Mutex;
-use serde_json::{Value as Json, json};
+use serde::{Serialize, Serializer};
 
 /// A snapshot of webhook delivery. Counters begin at 0 when the node starts.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Delivery {
     /// The database whose changes are delivered.
     pub(crate) database: String,
@@ -18,6 +18,7 @@ pub(crate) struct Delivery {
     /// The log index of that position; 0 if there is none.
     pub(crate) through: Index,
     /// The age of the oldest undelivered transaction, or how long delivery has been failing. Zero when delivery is up to date.
+    #[serde(rename = "lag_seconds", serialize_with = "whole_seconds")]
     pub(crate) lag: Duration,
     /// The node from which changes are fetched, while this node lacks them.
     pub(crate) source: Option<NodeId>,
@@ -35,24 +36,8 @@ pub(crate) struct Delivery {
     pub(crate) last_gap: Option<String>,
 }
 
-impl Delivery {
-    /// For the node's status.
-    pub(crate) fn to_json(&self) -> Json {
-        json!({
-            "database": self.database,
-            "delivers": self.delivers,
-            "position": self.position,
-            "through": self.through,
-            "lag_seconds": self.lag.as_secs(),
-            "source": self.source,
-            "consecutive_failures": self.consecutive_failures,
-            "failures": self.failures,
-            "error": self.error,
-            "requests": self.requests,
-            "gaps": self.gaps,
-            "last_gap": self.last_gap,
-        })
-    }
+fn whole_seconds<S: Serializer>(lag: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_u64(lag.as_secs())
 }
 
 /// See the [module](self).

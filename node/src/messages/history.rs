@@ -122,7 +122,7 @@ pub(crate) fn positions(mut bytes: &[u8]) -> Option<Vec<Position>> {
     std::iter::from_fn(|| (!bytes.is_empty()).then(|| position(&mut bytes))).collect()
 }
 
-fn position(bytes: &mut &[u8]) -> Option<Position> {
+pub(crate) fn position(bytes: &mut &[u8]) -> Option<Position> {
     Some(Position::new(
         bytes.try_get_u64_le().ok()?,
         bytes.try_get_u64_le().ok()?,

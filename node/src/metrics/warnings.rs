@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use log::kv::{Error, Key, Value, VisitSource};
 use log::{Level, Log, Metadata, Record};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::statement_stats;
@@ -18,10 +18,6 @@ const MAX_TEXT_BYTES: usize = 500;
 /// The warnings of all nodes in this process. Warnings are rare, so the lock is uncontended.
 static RECENT: Mutex<VecDeque<Warning>> = Mutex::new(VecDeque::new());
 
-fn last() -> MutexGuard<'static, VecDeque<Warning>> {
-    RECENT.lock()
-}
-
 /// A logged warning.
 #[derive(Debug, Clone)]
 pub(crate) struct Warning {
@@ -31,7 +27,7 @@ pub(crate) struct Warning {
 
 /// Returns the recent warnings, newest first.
 pub(crate) fn all() -> Vec<Warning> {
-    last().iter().rev().cloned().collect()
+    RECENT.lock().iter().rev().cloned().collect()
 }
 
 /// A logger wrapper that also records Ferrolite's recent warnings, so that a node's status page can show them.
@@ -84,7 +80,7 @@ fn remember(record: &Record<'_>) {
         text.truncate(text.floor_char_boundary(MAX_TEXT_BYTES));
         text.push('…');
     }
-    let mut last = last();
+    let mut last = RECENT.lock();
     // A repeated warning must not push out the others.
     last.retain(|known| known.text != text);
     if last.len() >= MAX_WARNINGS {

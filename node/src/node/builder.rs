@@ -344,45 +344,34 @@ impl NodeBuilder {
 
     /// Rejects invalid configurations.
     pub(super) fn check(&self) -> Result<(), Error> {
+        let invalid = |reason: &str| Err(Error::Options(reason.to_owned()));
         if self.id == 0 {
-            return Err(Error::Options("node id must not be 0".to_owned()));
+            return invalid("node id must not be 0");
         }
         if self.has_peers
             && (self.join.is_empty() || self.join.iter().any(|peer| peer.trim().is_empty()))
         {
-            return Err(Error::Options(
-                "the list of peers is empty or has an empty address: list the address of every node".to_owned(),
-            ));
+            return invalid(
+                "the list of peers is empty or has an empty address: list the address of every node",
+            );
         }
         if self.options.memory_bytes.is_some_and(|it| it < 64 << 20) {
-            return Err(Error::Options(
-                "the memory limit must be at least 64 MiB".to_owned(),
-            ));
+            return invalid("the memory limit must be at least 64 MiB");
         }
         if self.is_non_voter && self.bootstrap {
-            return Err(Error::Options(
-                "a non-voter cannot bootstrap a cluster: let it join one".to_owned(),
-            ));
+            return invalid("a non-voter cannot bootstrap a cluster: let it join one");
         }
         if self.tls_optional && self.certificates.is_none() {
-            return Err(Error::Options(
-                "optional TLS requires a certificate".to_owned(),
-            ));
+            return invalid("optional TLS requires a certificate");
         }
         if self.tls_choice.is_removed && self.certificates.is_some() {
-            return Err(Error::Options(
-                "a node without TLS cannot have certificates".to_owned(),
-            ));
+            return invalid("a node without TLS cannot have certificates");
         }
         if self.backup_choice.is_removed && self.options.has_backup() {
-            return Err(Error::Options(
-                "a node without a backup cannot have a backup location".to_owned(),
-            ));
+            return invalid("a node without a backup cannot have a backup location");
         }
         if !self.serves_http && !self.web.is_empty() {
-            return Err(Error::Options(
-                "cannot add an HTTP listener: HTTP is disabled".to_owned(),
-            ));
+            return invalid("cannot add an HTTP listener: HTTP is disabled");
         }
         let address = &self.address;
         let is_name = !self.listeners.is_empty();

@@ -56,19 +56,11 @@ pub(crate) struct NodeCore {
 impl NodeCore {
     /// Opens or creates the data directory, and builds the other components on it.
     pub(crate) fn new(parts: Parts<'_>) -> Result<Self, Error> {
-        let Parts {
-            id,
-            address,
-            options,
-            environment,
-            bootstraps,
-            discovers_first,
-            writes,
-            jobs,
-        } = parts;
-        let (clock, workers) = (Arc::clone(&environment.clock), environment.workers);
-        let (store, past) = storage::open(environment, id, options)?;
-        let bootstraps_now = past.is_fresh() && bootstraps && !discovers_first;
+        let (id, address, options) = (parts.id, parts.address, parts.options);
+        let clock = Arc::clone(&parts.environment.clock);
+        let workers = parts.environment.workers;
+        let (store, past) = storage::open(parts.environment, id, options)?;
+        let bootstraps_now = past.is_fresh() && parts.bootstraps && !parts.discovers_first;
         let past = if bootstraps_now {
             store.bootstrap_cluster(id, address, bootstrap)?
         } else {
@@ -123,13 +115,13 @@ impl NodeCore {
             options,
             past,
             bootstrap: Bootstrap {
-                is_allowed: bootstraps,
+                is_allowed: parts.bootstraps,
                 done_at: bootstraps_now.then(|| handle.lease.now_ms()),
             },
             published,
             cluster,
-            writes,
-            jobs,
+            writes: parts.writes,
+            jobs: parts.jobs,
         })?;
         Ok(Self {
             handle,

@@ -46,37 +46,27 @@ pub(super) async fn admit(
     let [first] = first;
     let is_tls = DetectedProtocol::of(first) == DetectedProtocol::Tls;
     let caller = Caller {
-        certificate: None,
-        may_be_node: false,
         address: stream.peer_addr().ok().map(|from| from.ip()),
         is_local,
-        client: None,
+        ..Caller::default()
     };
-    let Some(certificates) = certificates else {
+    let Some(certificates) = certificates.filter(|_| is_tls) else {
         let socket = Socket::new(stream);
         if is_tls {
             socket.write_all(&NO_TLS).await?;
             socket.lingering_close().await?;
             return Ok(None);
         }
+        let is_welcome = is_local || !certificates.is_some_and(|it| it.are_required());
         return Ok(Some(Accepted {
             socket,
-            caller,
-            refusal: None,
-            standing: None,
-        }));
-    };
-    if !is_tls {
-        let is_welcome = is_local || !certificates.are_required();
-        return Ok(Some(Accepted {
-            socket: Socket::new(stream),
             caller,
             refusal: (!is_welcome).then_some(
                 "this port requires TLS, but received plaintext: connect with certificates",
             ),
             standing: None,
         }));
-    }
+    };
     let end = move || {
         if let Some(task) = task.get() {
             log::info!("closing a connection: its certificate is no longer trusted");

@@ -23,6 +23,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::{ClusterId, Index, NodeId, Position};
 use tokio::sync::watch;
 
+use crate::messages::history::{position, put_positions};
 use crate::messages::versions::Version;
 use crate::storage::proof::superblock::Run;
 
@@ -128,8 +129,7 @@ impl Hello {
             version.encode(&mut hello);
             if let Some((run, last)) = self.standing {
                 run.encode(&mut hello);
-                hello.put_u64_le(last.index);
-                hello.put_u64_le(last.term);
+                put_positions(&mut hello, &[last]);
             }
         }
         hello
@@ -165,11 +165,7 @@ impl Hello {
     /// Decodes what follows the version at the start of `bytes`.
     fn decode_standing(bytes: &[u8]) -> Option<(Run, Position)> {
         let mut rest = bytes.get(usize::from(*bytes.first()?) + 1..)?;
-        let run = Run::decode(&mut rest)?;
-        Some((
-            run,
-            Position::new(rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?),
-        ))
+        Some((Run::decode(&mut rest)?, position(&mut rest)?))
     }
 
     /// Whether the peer belongs to another cluster, and considers this node one of its members.

@@ -53,16 +53,8 @@ impl Replica {
             EntryKind::Noop => {
                 self.files.open.new_leader();
                 // The previous leader named no states. A checkpoint measures them, so that the new one can be checked.
-                if self
-                    .node
-                    .store
-                    .proof
-                    .chain
-                    .lock()
-                    .unmeasured(entry.index)
-                    .next()
-                    .is_some()
-                {
+                let chain = &self.node.store.proof.chain;
+                if chain.lock().unmeasured(entry.index).next().is_some() {
                     self.files.want_checkpoint();
                 }
             }

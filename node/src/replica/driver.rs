@@ -388,9 +388,9 @@ impl Driver {
     }
 }
 
-impl Completions<Stored> for Driver {
-    fn post(&self, done: Stored) {
-        Self::post(self, Event::Stored(done));
+impl<T: Into<Event>> Completions<T> for Driver {
+    fn post(&self, done: T) {
+        Self::post(self, done.into());
     }
 
     fn drive(&self) {
@@ -406,20 +406,14 @@ impl Completions<Stored> for Driver {
     }
 }
 
-impl Completions<Outcome> for Driver {
-    fn post(&self, done: Outcome) {
-        Self::post(self, Event::Checkpointed(done));
+impl From<Stored> for Event {
+    fn from(done: Stored) -> Self {
+        Self::Stored(done)
     }
+}
 
-    fn drive(&self) {
-        Self::drive(self);
-    }
-
-    fn has_stopped(&self) -> bool {
-        self.has_stopped.load(Ordering::Acquire)
-    }
-
-    fn is_quiet(&self) -> bool {
-        self.idle.is_quiet()
+impl From<Outcome> for Event {
+    fn from(done: Outcome) -> Self {
+        Self::Checkpointed(done)
     }
 }

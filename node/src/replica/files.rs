@@ -20,7 +20,7 @@ use crate::storage::capacity::Capacity;
 const MIN_ENTRY_BYTES: u64 = 512;
 
 /// See the [module](self).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Files {
     /// A checkpoint is due after this many bytes of entries.
     checkpoint_bytes: u64,
@@ -57,18 +57,10 @@ impl Files {
         Self {
             checkpoint_bytes: options.checkpoint_bytes,
             log_bytes: options.log_bytes,
-            fresh_bytes: 0,
             is_in_step: true,
-            is_wanted: false,
-            dirty: BTreeSet::new(),
             max_dirty: Capacity::dirty_databases(options),
-            checkpoints: 0,
-            open: Assembler::default(),
-            examined_at: 0,
-            log_reset_after: None,
             configurations,
-            purge_requested: 0,
-            sending: BTreeMap::new(),
+            ..Self::default()
         }
     }
 

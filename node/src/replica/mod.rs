@@ -159,17 +159,7 @@ pub(crate) struct Replica {
 impl Replica {
     /// Creates a replica that continues from the state in `past`.
     pub(crate) fn new(parts: Parts<'_>) -> Result<Self, Error> {
-        let Parts {
-            node,
-            address,
-            options,
-            past,
-            bootstrap,
-            published,
-            cluster,
-            writes,
-            jobs,
-        } = parts;
+        let (node, options, past) = (parts.node, parts.options, parts.past);
         Fence::check(&node.store)?;
         let probation = Probation::new(node.store.proof.superblock.evidence.lock().is_rolled_back);
         let terms = Terms::load(node.store.directory(), past.cluster());
@@ -191,13 +181,13 @@ impl Replica {
         )?;
         let mut replica = Self {
             node,
-            address,
+            address: parts.address,
             raft,
-            published: Arc::new(published),
-            cluster,
-            writes,
+            published: Arc::new(parts.published),
+            cluster: parts.cluster,
+            writes: parts.writes,
             has_queued_work: false,
-            jobs,
+            jobs: parts.jobs,
             term: 0,
             leader: None,
             applied,
@@ -213,7 +203,7 @@ impl Replica {
             history: History::new(terms),
             dispute: Dispute::default(),
             probation,
-            bootstrap,
+            bootstrap: parts.bootstrap,
             health: Health::new(options.weight),
             preference: Preference::new(options),
             pending_purge: Purge::new(past.deletion),

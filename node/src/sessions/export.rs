@@ -186,12 +186,7 @@ impl Export {
         // Beside the queued batches, one is being read and one is being sent.
         let bytes = usize::try_from(self.len_bytes()).unwrap_or(usize::MAX);
         let bytes = bytes.min((READY_PARTS + 2) * PART_BYTES);
-        let mut charge = self
-            .store
-            .memory
-            .account
-            .reserve(Purpose::Responses, bytes)?;
-        charge.settle(bytes);
+        let _charge = self.store.memory.hold(Purpose::Responses, bytes)?;
         let (snapshot, store, _database) = (
             self.snapshot.clone(),
             Arc::clone(&self.store),
@@ -321,4 +316,10 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
             "the node failed on this request; see its log",
         )
     })
+}
+
+/// Whether this node has the database. The check may touch the disk, so it runs on a worker.
+pub(crate) async fn has_database(handle: &Handle, name: &str) -> Result<bool, Failure> {
+    let (handle, name) = (handle.clone(), name.to_owned());
+    Ok(run_blocking(move || handle.has_database(&name)).await??)
 }

@@ -42,6 +42,10 @@ impl Failure {
         }
     }
 
+    pub(crate) fn misuse(message: impl Into<String>) -> Self {
+        Self::new(ErrorCode::MISUSE, message)
+    }
+
     pub(crate) fn not_leader() -> Self {
         Self::new(ErrorCode::IOERR_NOT_LEADER, "not leader")
     }

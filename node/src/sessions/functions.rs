@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use ferrolite_sql::{Accumulator, Error, Function, FunctionKind, Functions, OwnedValue, ValueRef};
 use ferrolite_sql_text::literal::decode_hex;
-use ferrolite_wire::ErrorCode;
 use parking_lot::Mutex;
 
 use super::failure::Failure;
@@ -87,7 +86,7 @@ impl SessionFunctions {
     ) -> Result<Self, Failure> {
         let invalid = || {
             let message = format!("PRAGMA {PRAGMA} has an invalid value, or too many functions");
-            Failure::new(ErrorCode::MISUSE, message)
+            Failure::misuse(message)
         };
         let declared = parse(declaration).ok_or_else(invalid)?;
         let functions = declared.iter().filter_map(|it| match relay {

@@ -166,13 +166,12 @@ impl Import {
     pub(crate) async fn take(&mut self, first_page: u64, pages: &[u8]) -> Result<(), Failure> {
         if first_page != u64::from(self.next_page) {
             let message = format!("expected page {}, got page {first_page}", self.next_page);
-            return Err(Failure::new(ErrorCode::MISUSE, message));
+            return Err(Failure::misuse(message));
         }
         let left =
             usize::try_from(self.pages.saturating_sub(self.next_page) + 1).unwrap_or(usize::MAX);
         if !pages.len().is_multiple_of(self.page_size) || pages.len() / self.page_size > left {
-            return Err(Failure::new(
-                ErrorCode::MISUSE,
+            return Err(Failure::misuse(
                 "received a partial page, or more pages than announced",
             ));
         }
@@ -336,12 +335,12 @@ impl Import {
             return Ok(());
         }
         let message = format!("pages from {} on are missing", self.next_page);
-        Err(Failure::new(ErrorCode::MISUSE, message))
+        Err(Failure::misuse(message))
     }
 
     fn push(&mut self, image: &[u8]) -> Result<(), Failure> {
         let Some(writer) = self.writer.as_mut() else {
-            return Err(Failure::new(ErrorCode::MISUSE, "the import has ended"));
+            return Err(Failure::misuse("the import has ended"));
         };
         let (_, full) = writer.push(self.next_page, image).map_err(Error::from)?;
         self.state.push(image);

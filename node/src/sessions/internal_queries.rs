@@ -1,7 +1,5 @@
 //! Queries that the node runs itself, on the cluster's own databases.
 
-use std::sync::Arc;
-
 use ferrolite_wire::Value;
 
 use super::client_database::ClientDatabase;
@@ -44,10 +42,7 @@ pub(crate) async fn query(
     sql: &str,
     params: Vec<Value>,
 ) -> Result<Vec<Vec<Value>>, Failure> {
-    let text = Text::Sql {
-        sql: Arc::from(sql),
-        at: 0,
-    };
+    let text = Text::sql(sql, 0);
     let mut collected = Collected::default();
     database
         .query::<ResultSet>(text, params, &mut collected)

@@ -1,7 +1,6 @@
 //! The database in which the leader keeps what libSQL's embedded replicas download, and the end of a database's history there.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_users::Level;
@@ -24,13 +23,7 @@ pub(crate) const TABLES: &str = "
 const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn open(handle: &Handle) -> ClientDatabase {
-    let options = OpenOptions {
-        name: REPLICAS_DATABASE,
-        level: Level::Write,
-        staleness: None,
-        busy_timeout: BUSY_TIMEOUT,
-        interrupts: Arc::default(),
-    };
+    let options = OpenOptions::new(REPLICAS_DATABASE, Level::Write, None, BUSY_TIMEOUT);
     ClientDatabase::lazy(handle, options)
 }
 

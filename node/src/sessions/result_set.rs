@@ -126,15 +126,16 @@ impl ResultHeader {
         }
     }
 
-    /// The header of a write that returns no rows.
-    fn of_write() -> Self {
+    /// The header of a setting, which has one column, or of a write that returns no rows.
+    fn of_column(name: Option<&str>, only_reads: bool) -> Self {
+        let columns = Arc::new(Columns {
+            names: name.map(str::to_owned).into_iter().collect(),
+            declared: name.iter().map(|_| None).collect(),
+            tables: name.iter().map(|_| None).collect(),
+        });
         Self {
-            columns: Arc::new(Columns {
-                names: Vec::new(),
-                declared: Vec::new(),
-                tables: Vec::new(),
-            }),
-            only_reads: false,
+            columns,
+            only_reads,
         }
     }
 }
@@ -152,14 +153,7 @@ impl Part {
     /// The whole result of a statement that the node handles without the engine. It may have one column with one value.
     fn of_setting(shown: Option<(&str, Value)>, end: usize) -> Self {
         let (name, value) = shown.unzip();
-        let head = ResultHeader {
-            columns: Arc::new(Columns {
-                names: name.map(str::to_owned).into_iter().collect(),
-                declared: value.iter().map(|_| None).collect(),
-                tables: value.iter().map(|_| None).collect(),
-            }),
-            only_reads: true,
-        };
+        let head = ResultHeader::of_column(name, true);
         let done = ExecSummary {
             end,
             ..ExecSummary::default()
@@ -273,7 +267,7 @@ impl<const IS_FINITE: bool> RowFormat for Values<IS_FINITE> {
     }
 
     fn of_write(done: ExecSummary) -> Result<Part, Failure> {
-        Ok(Part::of_effect(ResultHeader::of_write(), done))
+        Ok(Part::of_effect(ResultHeader::of_column(None, false), done))
     }
 
     fn restate(part: &mut Part, original: Original) {

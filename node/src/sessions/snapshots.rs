@@ -118,21 +118,21 @@ pub(super) async fn forward_parts<F: RowFormat>(
 
 /// Waits until one of the snapshots is revoked. Never completes if there are none.
 pub(crate) async fn any_revoked(held: Vec<HeldSnapshot>) {
-    type Wait<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
-    let wait = |held| -> Wait<'_> { Box::pin(HeldSnapshot::own_revoked(held)) };
-    let mut waits: Vec<Wait<'_>> = Vec::new();
+    let mut waits = Vec::new();
     for one in &held {
-        waits.extend(one.others.iter().chain([one]).map(wait));
+        let all = one.others.iter().chain([one]);
+        waits.extend(all.map(|it| Box::pin(it.own_revoked())));
     }
+    first_of(waits).await;
+}
+
+/// The output of the first future that completes.
+pub(crate) async fn first_of<F: Future>(mut futures: Vec<Pin<Box<F>>>) -> F::Output {
     std::future::poll_fn(|context| {
-        let is_over = |wait: &mut Wait<'_>| wait.as_mut().poll(context).is_ready();
-        if waits.iter_mut().any(is_over) {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
+        let mut polled = futures.iter_mut().map(|it| it.as_mut().poll(context));
+        polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
     })
-    .await;
+    .await
 }
 
 impl ClientDatabase {

@@ -14,7 +14,7 @@
 use std::time::Duration;
 
 use ferrolite_sql_text::transaction::Concurrency;
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::Value;
 
 use super::failure::Failure;
 
@@ -67,12 +67,8 @@ impl Staleness {
     }
 
     fn within(bound: &str) -> Result<Self, Failure> {
-        let milliseconds = bound.parse::<u32>();
-        let milliseconds = milliseconds.map_err(|_| {
-            misuse(&format!(
-                "staleness must be a number of milliseconds, not {bound:?}"
-            ))
-        })?;
+        let invalid = || format!("staleness must be a number of milliseconds, not {bound:?}");
+        let milliseconds: u32 = bound.parse().map_err(|_| Failure::misuse(invalid()))?;
         Ok(Self::Within(Duration::from_millis(milliseconds.into())))
     }
 }
@@ -83,7 +79,7 @@ pub(crate) fn concurrency_of_name(name: &str) -> Result<Concurrency, Failure> {
     let parsed = parameters.rsplit('&').find_map(Concurrency::of_option);
     parsed
         .unwrap_or(Ok(Concurrency::Off))
-        .map_err(|it| misuse(&it))
+        .map_err(Failure::misuse)
 }
 
 /// A PRAGMA that the node handles without the engine.
@@ -110,7 +106,7 @@ impl Setting {
                 .schema
                 .is_some_and(|it| !it.eq_ignore_ascii_case("main"))
             {
-                return Err(misuse(
+                return Err(Failure::misuse(
                     "PRAGMA delete_database can delete only the main database",
                 ));
             }
@@ -118,7 +114,7 @@ impl Setting {
         }
         if let Some(pragma) = pragma.filter(|it| it.name.eq_ignore_ascii_case(CONCURRENT)) {
             let invalid = || {
-                misuse(&format!(
+                Failure::misuse(format!(
                     "PRAGMA {CONCURRENT} requires 'off', 'deferred' or 'immediate'"
                 ))
             };
@@ -140,7 +136,7 @@ impl Setting {
             Some(_) if is(OFF) => Self::Set(None),
             Some(_) if is(UNLIMITED) => Self::Set(Some(Staleness::Unlimited)),
             Some(bound) => Self::Set(Some(Staleness::within(bound).map_err(|_| {
-                misuse(&format!(
+                Failure::misuse(format!(
                     "PRAGMA {PRAGMA} requires a number of milliseconds, '{UNLIMITED}' or '{OFF}'"
                 ))
             })?)),
@@ -171,14 +167,11 @@ pub(super) fn result_column(
     Some((PRAGMA, value))
 }
 
-fn misuse(message: &str) -> Failure {
-    Failure::new(ErrorCode::MISUSE, message)
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use ferrolite_wire::ErrorCode;
 
     const HALF_A_SECOND: Staleness = Staleness::Within(Duration::from_millis(500));
 

@@ -24,6 +24,12 @@ pub(crate) struct Original {
 }
 
 impl Text {
+    /// The statement that begins at byte `at` of `sql`.
+    pub(crate) fn sql(sql: impl Into<Arc<str>>, at: usize) -> Self {
+        let sql = sql.into();
+        Self::Sql { sql, at }
+    }
+
     /// The offset of the statement.
     pub(super) fn start(&self) -> usize {
         match self {

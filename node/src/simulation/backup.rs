@@ -6,12 +6,10 @@ use std::sync::atomic::AtomicU64;
 
 use ferrolite_backup::{Archive, Bucket, Config, Location, Target, Time};
 use ferrolite_wal::backend::FaultBackend;
-use tokio::time::Instant;
 
 use super::disk::SimDisk;
-use super::world::{NodeClock, SeededRandom, SimClock, SimEngineEnvironment};
+use super::world::{SeededRandom, SimClock, environment};
 use crate::backup::{Backup, Checked, Event};
-use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 
 /// More bytes than the databases of any simulation take.
@@ -94,27 +92,19 @@ impl SimBackup {
         target: Target,
     ) -> Result<Restored, Error> {
         let random = Arc::new(SeededRandom::new(0));
-        let environment = || {
-            Ok(Environment {
-                disk: Arc::new(SimDisk::new(
-                    PathBuf::from("/restored"),
-                    FaultBackend::new(),
-                    Arc::new(AtomicU64::new(DISK_BYTES)),
-                )),
-                clock: Arc::new(NodeClock(Arc::new(StoppedClock))),
-                random: Arc::clone(&random) as Arc<dyn Random>,
-                engine: Some(Engine(Arc::new(SimEngineEnvironment {
-                    random: Arc::clone(&random),
-                    start: Instant::now(),
-                    clock: Arc::new(StoppedClock),
-                }))),
-                workers: Workers::Caller,
-            })
+        let open = || {
+            let capacity = Arc::new(AtomicU64::new(DISK_BYTES));
+            let disk = SimDisk::new(PathBuf::from("/restored"), FaultBackend::new(), capacity);
+            Ok(environment(
+                disk,
+                Arc::new(StoppedClock),
+                Arc::clone(&random),
+            ))
         };
         let mut tell = |_: Event<'_>| {};
         let rebuilt = self
             .0
-            .restore_in(archive, Some(database), target, environment, &mut tell);
+            .restore_in(archive, Some(database), target, open, &mut tell);
         let rebuilt = rebuilt.await?;
         let has = rebuilt.databases.iter().any(|found| found.name == database);
         Ok(Restored {

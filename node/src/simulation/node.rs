@@ -12,17 +12,15 @@ use ferrolite_backup::Bucket;
 use ferrolite_consensus::{Change, Configuration, Member, NodeId, Role};
 use ferrolite_wal::backend::{FaultBackend, Layer};
 use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
 
 use super::disk::SimDisk;
 use super::network::{Network, SimTransport};
 use super::session::{Refused, Session as SimSession};
-use super::world::{NodeClock, SeededRandom, SimClock, SimEngineEnvironment};
+use super::world::{SeededRandom, SimClock, environment};
 use crate::backup::progress::Progress;
 use crate::backup::shipper::Shipper;
 use crate::databases::checkpoint::{Checkpointer, Job};
 use crate::databases::follower_reads;
-use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::messages::{
     PeerMessage, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_PACING, SUPPORTS_STATES,
@@ -188,37 +186,11 @@ impl SimNode {
     }
 
     fn start_through(setup: Setup, layer: &Layer) -> Result<Self, Error> {
-        let Setup {
-            id,
-            address,
-            options,
-            disk,
-            capacity,
-            life,
-            clock,
-            seed,
-            network,
-            bucket,
-            bootstrap: bootstraps,
-            leaves_role,
-        } = setup;
-        let random = Arc::new(SeededRandom::new(seed));
-        let environment = Environment {
-            // The engine identifies databases by their paths.
-            disk: Arc::new(SimDisk::new(
-                PathBuf::from(format!("/node-{id}/life-{life}")),
-                disk,
-                capacity,
-            )),
-            clock: Arc::new(NodeClock(Arc::clone(&clock))),
-            random: Arc::clone(&random) as Arc<dyn Random>,
-            engine: Some(Engine(Arc::new(SimEngineEnvironment {
-                random,
-                start: Instant::now(),
-                clock,
-            }))),
-            workers: Workers::Caller,
-        };
+        let (id, address, options) = (setup.id, setup.address, setup.options);
+        // The engine identifies databases by their paths.
+        let path = PathBuf::from(format!("/node-{id}/life-{}", setup.life));
+        let disk = SimDisk::new(path, setup.disk, setup.capacity);
+        let environment = environment(disk, setup.clock, Arc::new(SeededRandom::new(setup.seed)));
         let wakers = Wakers::default();
         let (writes, to_write) = WorkQueue::with_bell(Arc::clone(&wakers.writes));
         let (jobs, to_do) = WorkQueue::with_bell(Arc::clone(&wakers.jobs));
@@ -231,7 +203,7 @@ impl SimNode {
             address: &address,
             options: &options,
             environment: environment.through(layer),
-            bootstraps,
+            bootstraps: setup.bootstrap,
             discovers_first: false,
             writes,
             jobs,
@@ -243,12 +215,12 @@ impl SimNode {
             to_do,
         );
         let log_writer = LogWriter::new(Arc::clone(&handle.store), to_write);
-        let backup = options.backup.zip(bucket);
+        let backup = options.backup.zip(setup.bucket);
         let shipper = backup.map(|(config, bucket)| Shipper::new(handle.clone(), config, bucket));
         // Short, because few simulations run longer.
         handle.driver.rest_after(Duration::from_millis(300));
         handle.driver.attend(Arc::clone(&wakers.replica));
-        let status = handle.status.clone();
+        let (network, status) = (setup.network, handle.status.clone());
         handle
             .driver
             .start(replica, Box::new(SimTransport { network, status }));
@@ -263,7 +235,7 @@ impl SimNode {
             shipper: Cell::new(shipper),
             busy_timeout: options.busy_timeout,
             cluster,
-            leaves_role,
+            leaves_role: setup.leaves_role,
             wakes: Cell::new(0),
         })
     }

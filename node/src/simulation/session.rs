@@ -3,7 +3,6 @@
 //! Everything after protocol decoding is the same as for real clients: statement scheduling, the queue of writers,
 //! group commit, and waiting for commits.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -17,7 +16,6 @@ use crate::replica::handle::Handle;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::client_session::ClientSession;
 use crate::sessions::failure::Failure;
-use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
 use crate::sessions::text::Text;
 
@@ -91,14 +89,7 @@ impl Session {
         let open = move || ClientSession::new(&opener, &wanted, || false);
         let session = handle.workers.run(open).await;
         let session = session.map_err(|_| Failure::engine_failed())??;
-        let interrupts = Arc::new(Interrupts::default());
-        let options = OpenOptions {
-            name,
-            level: Level::Admin,
-            staleness: None,
-            busy_timeout,
-            interrupts,
-        };
+        let options = OpenOptions::new(name, Level::Admin, None, busy_timeout);
         let database = ClientDatabase::lazy(&handle, options);
         Ok(Self {
             database: database.with(session),
@@ -112,13 +103,7 @@ impl Session {
         staleness: Staleness,
         busy_timeout: Duration,
     ) -> Result<Self, Refused> {
-        let options = OpenOptions {
-            name,
-            level: Level::Admin,
-            staleness: Some(staleness),
-            busy_timeout,
-            interrupts: Arc::default(),
-        };
+        let options = OpenOptions::new(name, Level::Admin, Some(staleness), busy_timeout);
         let database = ClientDatabase::open(handle, options, Create::OnOpen).await?;
         Ok(Self { database })
     }
@@ -174,10 +159,7 @@ impl Session {
         sql: &str,
         params: Vec<Value>,
     ) -> Result<Vec<Vec<Value>>, Refused> {
-        let text = Text::Sql {
-            sql: Arc::from(sql),
-            at: 0,
-        };
+        let text = Text::sql(sql, 0);
         self.database.expect_alone(&text).await?;
         let mut gathered = Gathered::default();
         self.database
@@ -208,10 +190,7 @@ impl Session {
     /// # Errors
     /// Returns the failure that a client would receive.
     pub async fn describe(&mut self, sql: &str) -> Result<Vec<String>, Refused> {
-        let text = Text::Sql {
-            sql: Arc::from(sql),
-            at: 0,
-        };
+        let text = Text::sql(sql, 0);
         let (header, _) = self.database.describe(&text).await?;
         Ok(header.columns.names.clone())
     }

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::environment::{Clock, Random};
+use super::disk::SimDisk;
+use crate::environment::{Clock, Engine, Environment, Random, Workers};
 use crate::error::Error;
 
 /// The clock of a simulated node.
@@ -22,7 +23,7 @@ pub trait SimClock: fmt::Debug + Send + Sync {
 }
 
 #[derive(Debug)]
-pub(super) struct NodeClock(pub(super) Arc<dyn SimClock>);
+struct NodeClock(Arc<dyn SimClock>);
 
 impl Clock for NodeClock {
     fn now_ms(&self) -> u64 {
@@ -64,10 +65,10 @@ impl Random for SeededRandom {
 
 /// Time and random numbers for SQL.
 #[derive(Debug)]
-pub(super) struct SimEngineEnvironment {
-    pub(super) random: Arc<SeededRandom>,
-    pub(super) start: Instant,
-    pub(super) clock: Arc<dyn SimClock>,
+struct SimEngineEnvironment {
+    random: Arc<SeededRandom>,
+    start: Instant,
+    clock: Arc<dyn SimClock>,
 }
 
 /// The wall-clock time at which a simulated machine is powered on: the start of 2026, as a duration since the Unix
@@ -92,5 +93,24 @@ impl ferrolite_sql::Environment for SimEngineEnvironment {
 
     fn random(&self) -> u64 {
         self.random.roll()
+    }
+}
+
+/// The environment of a simulated node. Its work runs on the caller's thread.
+pub(super) fn environment(
+    disk: SimDisk,
+    clock: Arc<dyn SimClock>,
+    random: Arc<SeededRandom>,
+) -> Environment {
+    Environment {
+        disk: Arc::new(disk),
+        clock: Arc::new(NodeClock(Arc::clone(&clock))),
+        random: Arc::clone(&random) as Arc<dyn Random>,
+        engine: Some(Engine(Arc::new(SimEngineEnvironment {
+            random,
+            start: Instant::now(),
+            clock,
+        }))),
+        workers: Workers::Caller,
     }
 }

@@ -27,7 +27,7 @@ const MIN_BYTES: u64 = 64 << 10;
 ///
 /// Only consecutive entries that this leader proposed itself form a run. An entry of another kind or term is an anchor,
 /// and so is the entry after it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Reach {
     term: Term,
     /// The index that would continue the current run.
@@ -49,12 +49,9 @@ impl Reach {
     /// Creates a tracker with at most `max_entries`, and about `max_bytes`, between two anchors.
     pub(crate) fn within(max_entries: u64, max_bytes: u64) -> Self {
         Self {
-            term: 0,
-            next: 0,
-            anchor: 0,
-            bytes: 0,
             max_bytes,
             max_entries,
+            ..Self::default()
         }
     }
 

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use crate::record_file;
 use crate::storage::store::Store;
+use crate::sys::clock::micros;
 
 const FILE: &str = "commit-times";
 const MAGIC: &[u8; 8] = b"FRLTTIME";
@@ -186,8 +187,7 @@ impl Store {
     /// Records that everything up to `index` is committed now.
     pub(crate) fn note_commit(&self, index: Index) {
         if let Some(times) = &self.times {
-            let now = self.wall_clock().as_micros();
-            times.note(index, u64::try_from(now).unwrap_or(u64::MAX));
+            times.note(index, micros(self.wall_clock()));
         }
     }
 

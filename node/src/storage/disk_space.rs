@@ -52,7 +52,7 @@ pub(crate) struct DiskSpace {
     seen: Mutex<Option<Space>>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
     checked_at: Option<Instant>,
     is_short: bool,
@@ -89,12 +89,8 @@ impl DiskSpace {
     /// Monitors the file system of `disk`, on which `reserve_bytes` must stay free.
     pub(crate) fn new(disk: Arc<dyn Disk>, reserve_bytes: u64) -> Self {
         let state = State {
-            checked_at: None,
-            is_short: false,
-            short_since: None,
-            is_unknown: false,
             free_bytes: u64::MAX,
-            last_bytes: 0,
+            ..State::default()
         };
         Self {
             seen: Mutex::new(disk.space().ok()),

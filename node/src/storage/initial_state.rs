@@ -4,8 +4,8 @@ use ferrolite_consensus as consensus;
 use ferrolite_consensus::{
     Configuration, Entry, EntryKind, HardState, Member, Position, Recovered, Role,
 };
-use ferrolite_wal::Record;
 
+use super::log_writer::record;
 use crate::environment::Random;
 use crate::error::Error;
 use crate::storage::deletion::is_deletion_entry;
@@ -99,12 +99,7 @@ impl Store {
         let cluster = random_cluster(self.random())?;
         let (state, first) = bootstrap(cluster, &configuration);
         // Write the entry first: a crash in between leaves a directory without a cluster, which bootstraps again.
-        self.log.append(&[Record {
-            index: first.index,
-            term: first.term,
-            kind: first.kind.to_byte(),
-            payload: first.payload.clone(),
-        }])?;
+        self.log.append(&[record(&first)])?;
         self.log.sync()?;
         self.proof.chain.lock().append(Link::of(&first));
         self.save_hard_state(&state)?;

@@ -16,6 +16,7 @@ use ferrolite_wal::view::{FrameLocation, PageSource, StagedPage, TakenTransactio
 use crate::error::Error;
 use crate::storage::page_image_cache::{Logged, PageImageCache};
 use crate::storage::store::Store;
+use crate::sys::clock::micros;
 use crate::thresholds::Thresholds;
 
 /// The source from which the engine's log view reads pages: the log and the database file.
@@ -93,8 +94,7 @@ impl TransactionIds {
     /// The id of a transaction that commits at `now`, measured from the Unix epoch.
     pub(crate) fn next(&self, now: std::time::Duration) -> TransactionId {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let micros = u64::try_from(now.as_micros()).unwrap_or(u64::MAX);
-        TransactionId(self.process.wrapping_add(number), micros)
+        TransactionId(self.process.wrapping_add(number), micros(now))
     }
 
     /// The time in an id, in microseconds since the Unix epoch; `None` if a leader of an earlier release created it.

@@ -6,7 +6,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use ferrolite_consensus::{Entry, EntryKind, Index, NodeId};
@@ -111,10 +110,7 @@ pub(super) fn from_log(
         }
     })?;
     if repaired {
-        store
-            .counters
-            .repaired_pages
-            .fetch_add(1, Ordering::Relaxed);
+        store.counters.note_repair();
         log::warn!(
             database = name.database,
             page = name.page_no;
@@ -181,10 +177,7 @@ pub(crate) fn from_peer(store: &Store, from: NodeId, given: &PageCopy) -> Result
     };
     match file.repair(name.page_no, &given.bytes, given.index) {
         Ok(_) => {
-            store
-                .counters
-                .repaired_pages
-                .fetch_add(1, Ordering::Relaxed);
+            store.counters.note_repair();
             log::warn!(
                 database = name.database,
                 page = name.page_no,

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use ferrolite_consensus as consensus;
 use ferrolite_consensus::{Entry, EntryKind, HardState};
@@ -50,6 +50,7 @@ use crate::storage::pages::{LogPages, TransactionIds};
 use crate::storage::proof::Proof;
 use crate::storage::proof::survey::{LogExtent, Survey};
 use crate::storage::spill::SpillFile;
+use crate::sys::clock::unix_time;
 use crate::sys::descriptors::limit_for_databases;
 use crate::thresholds::Thresholds;
 
@@ -344,11 +345,8 @@ impl Store {
 
     /// The wall-clock time since the Unix epoch.
     pub(crate) fn wall_clock(&self) -> Duration {
-        if let Some(engine) = &self.engine {
-            return engine.0.wall_clock();
-        }
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        now.unwrap_or_default()
+        let engine = self.engine.as_ref();
+        engine.map_or_else(unix_time, |engine| engine.0.wall_clock())
     }
 
     /// Records that pages of the committed entries up to `to` may now be written into the files. Returns false if they

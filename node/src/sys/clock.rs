@@ -1,6 +1,6 @@
 //! A monotonic clock that advances while the machine is suspended. [`Instant`] does so only on Windows.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// The time since an arbitrary moment.
 pub(crate) fn now() -> Duration {
@@ -45,6 +45,17 @@ impl SuspendDetector {
         }
         has_resumed
     }
+}
+
+/// The time since the Unix epoch; zero before it.
+pub(crate) fn unix_time() -> Duration {
+    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    since.unwrap_or_default()
+}
+
+/// A duration in microseconds, saturating.
+pub(crate) fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
 #[cfg(all(test, unix))]

@@ -1,6 +1,7 @@
 //! Process statistics from `/proc`. All are `None` on systems other than Linux.
 
 use std::fs;
+use std::str::FromStr;
 
 use super::cgroup::Cgroups;
 
@@ -38,11 +39,7 @@ pub(crate) fn has_working_thread(names: &[&str]) -> Option<bool> {
 
 /// The lower of `ulimit -u` and the limit of the cgroup. Other processes may count against both.
 pub(crate) fn max_threads() -> Option<u64> {
-    let limits = read("limits");
-    let line = limits
-        .lines()
-        .find_map(|line| line.strip_prefix("Max processes"));
-    let own = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
+    let own: Option<u64> = number_after("Max processes", &read("limits"));
     own.into_iter()
         .chain(Cgroups::of_process("pids").max_threads())
         .min()
@@ -53,11 +50,7 @@ fn read(name: &str) -> String {
 }
 
 fn resident(status: &str) -> Option<f64> {
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kibibytes: f64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kibibytes * 1024.0)
+    number_after("VmRSS:", status).map(|kibibytes: f64| kibibytes * 1024.0)
 }
 
 /// The program's name may contain anything, including spaces and parentheses.
@@ -69,8 +62,12 @@ fn processor(stat: &str) -> Option<f64> {
 }
 
 fn limit(limits: &str) -> Option<f64> {
-    let mut lines = limits.lines();
-    let line = lines.find_map(|line| line.strip_prefix("Max open files"))?;
+    number_after("Max open files", limits)
+}
+
+/// The first value in the line that begins with `label`.
+fn number_after<T: FromStr>(label: &str, text: &str) -> Option<T> {
+    let line = text.lines().find_map(|line| line.strip_prefix(label))?;
     line.split_whitespace().next()?.parse().ok()
 }
 

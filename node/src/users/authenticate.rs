@@ -1,38 +1,29 @@
 //! Authentication: determines who a caller is, from its connection and its credentials.
 
-use std::fmt;
-
 use ferrolite_users::{Credentials, Principal};
 
 use super::{Caller, Users, verification};
 
 /// Why authentication failed. The client gets no further detail.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refused {
     /// The name, the password or the token is wrong.
+    #[error("wrong user name, password or token")]
     Wrong,
     /// Logins are throttled after too many failures.
+    #[error("too many failed logins from this address; try again in a minute")]
     Throttled,
     /// The node has not loaded the users yet, or cannot check the password.
+    #[error(
+        "this node cannot read the cluster's users at the moment; use another node, or retry later"
+    )]
     Unavailable,
     /// The node was built without the `users` feature.
+    #[error(
+        "this cluster has users, but this node cannot verify passwords or tokens: it was built without the `users` \
+         feature of ferrolite-node"
+    )]
     Unsupported,
-}
-
-impl fmt::Display for Refused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Wrong => "wrong user name, password or token",
-            Self::Throttled => "too many failed logins from this address; try again in a minute",
-            Self::Unavailable => {
-                "this node cannot read the cluster's users at the moment; use another node, or retry later"
-            }
-            Self::Unsupported => {
-                "this cluster has users, but this node cannot verify passwords or tokens: it was built without the `users` \
-                 feature of ferrolite-node"
-            }
-        })
-    }
 }
 
 impl Users {

@@ -105,13 +105,8 @@ impl Users {
 
     /// Reads the users on any node, even without a leader. The result includes the log up to the entry `from`.
     async fn read(&self, from: Index) -> Result<Vec<Vec<Value>>, Failure> {
-        let options = OpenOptions {
-            name: DATABASE,
-            level: Level::Read,
-            staleness: Some(Staleness::Unlimited),
-            busy_timeout: OPEN_TIMEOUT,
-            interrupts: Arc::default(),
-        };
+        let staleness = Some(Staleness::Unlimited);
+        let options = OpenOptions::new(DATABASE, Level::Read, staleness, OPEN_TIMEOUT);
         let mut database = match ClientDatabase::open(&self.handle, options, Create::OnWrite).await
         {
             Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => {
@@ -150,10 +145,7 @@ impl Users {
         // A joining node does not know its cluster's users yet.
         drop(tokio::time::timeout(DISCOVERY_TIMEOUT, found).await);
         let known = self.known().await;
-        let has_users = known
-            .directory
-            .as_ref()
-            .is_none_or(|known| !known.is_empty());
+        let has_users = known.directory.as_ref().is_none_or(|it| !it.is_empty());
         if self.requires_certificates {
             return;
         }

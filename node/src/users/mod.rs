@@ -23,7 +23,7 @@ mod verification;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use ferrolite_consensus::Index;
 use ferrolite_users::{Credentials, Directory, Level, Principal, Rights};
@@ -38,6 +38,7 @@ pub(crate) use self::verification::check_new_hash;
 use crate::error::Error;
 use crate::peers::Connector;
 use crate::replica::handle::Handle;
+use crate::sys::clock::unix_time;
 
 /// How long a request waits for the node to reload users that have just changed.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -134,10 +135,7 @@ impl Users {
         database: &str,
     ) -> (Rights, Option<Arc<str>>) {
         let known = self.known().await;
-        let person = match self.identify(caller, credentials).await {
-            Ok(person) => person,
-            Err(_) => Principal::Stranger,
-        };
+        let person = self.identify(caller, credentials).await.unwrap_or_default();
         let name = if self.is_node(&known, &person) {
             forwarded_user.map(Arc::from)
         } else {
@@ -202,6 +200,5 @@ fn name_in(known: &LoadedUsers, person: &Principal) -> Option<Arc<str>> {
 
 /// The Unix time in seconds.
 fn now() -> u64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    since.map_or(0, |since| since.as_secs())
+    unix_time().as_secs()
 }

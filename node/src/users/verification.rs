@@ -92,11 +92,7 @@ impl Users {
                 }
                 Err(error) => {
                     self.wait(caller, "").await?;
-                    self.verifier.throttle.lock().record_failure(
-                        caller.address,
-                        "",
-                        Instant::now(),
-                    );
+                    self.record_failure(caller, "");
                     log::warn!(caller:%, reason:% = error; "rejected a token");
                     Err(Refused::Wrong)
                 }
@@ -156,20 +152,15 @@ impl Users {
         match checking.await {
             // The permit is held until the outcome is recorded, so that the next check sees it.
             Ok((Some(password), _permit)) => {
-                self.verifier
-                    .throttle
-                    .lock()
-                    .record_success(caller.address, name);
+                let throttle = &self.verifier.throttle;
+                throttle.lock().record_success(caller.address, name);
                 let name = name.to_owned();
                 let person = Principal::User { name, password };
                 self.remember(known, credentials, &person);
                 Ok(person)
             }
             Ok((None, _permit)) => {
-                self.verifier
-                    .throttle
-                    .lock()
-                    .record_failure(caller.address, name, Instant::now());
+                self.record_failure(caller, name);
                 let user: String = name.chars().take(MAX_LOGGED_NAME_CHARS).collect();
                 log::warn!(user:?, caller:%; "rejected a wrong user name or password");
                 Err(Refused::Wrong)
@@ -182,12 +173,14 @@ impl Users {
     }
 
     fn begin(&self, caller: &Caller, name: &str) -> Result<Duration, Refused> {
-        let begun = self
-            .verifier
-            .throttle
-            .lock()
-            .begin(caller.address, name, Instant::now());
+        let throttle = &self.verifier.throttle;
+        let begun = throttle.lock().begin(caller.address, name, Instant::now());
         begun.map_err(|Throttled| Refused::Throttled)
+    }
+
+    fn record_failure(&self, caller: &Caller, name: &str) {
+        let mut throttle = self.verifier.throttle.lock();
+        throttle.record_failure(caller.address, name, Instant::now());
     }
 
     async fn wait(&self, caller: &Caller, name: &str) -> Result<(), Refused> {

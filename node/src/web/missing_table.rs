@@ -1,7 +1,6 @@
 //! Names the database that has a missing table. The shell defaults to the database `main` and HTTP to `default`, so a table
 //! that was created with one appears to be missing with the other.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_users::Level;
@@ -39,13 +38,7 @@ async fn locate(session: &mut PooledSession, table: &str) -> Option<&'static str
         return None;
     }
     // A stale read needs no leader and never creates the database.
-    let options = OpenOptions {
-        name: other,
-        level: Level::Read,
-        staleness: Some(Staleness::Unlimited),
-        busy_timeout: BUSY_TIMEOUT,
-        interrupts: Arc::default(),
-    };
+    let options = OpenOptions::new(other, Level::Read, Some(Staleness::Unlimited), BUSY_TIMEOUT);
     let handle = session.database.handle.clone();
     let mut database = ClientDatabase::open(&handle, options, Create::OnWrite)
         .await

@@ -83,7 +83,7 @@ impl fmt::Debug for Web {
 impl Web {
     pub(crate) fn new(context: Arc<Context>, Settings(browsers, compatibility): Settings) -> Self {
         let users = Arc::clone(&context.users);
-        let (handle, history) = (context.handle.clone(), Arc::new(History::new()));
+        let (handle, history) = (context.handle.clone(), Arc::<History>::default());
         let mut options = Options::default();
         // An idle stream may block writers for as long as any other client.
         let idle = context.options.idle_writer;

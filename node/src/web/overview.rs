@@ -19,6 +19,7 @@ use crate::context::Context;
 use crate::metrics::{Counters, HistogramSnapshot, warnings};
 use crate::replica::handle::Handle;
 use crate::sessions::group_commit::queue::waiting_writers;
+use crate::sys::clock::micros;
 
 /// The age at which a transaction is reported, and the maximum number of reported transactions.
 const LONG_TRANSACTION: Duration = Duration::from_secs(5);
@@ -29,7 +30,7 @@ const BLOCKING: Duration = Duration::from_secs(2);
 const ELECTION_WINDOW: Duration = Duration::from_secs(3600);
 
 /// See the [module](self).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct History(Mutex<State>);
 
 #[derive(Debug, Default)]
@@ -77,10 +78,6 @@ fn times(reading: &HistogramSnapshot) -> Option<Times> {
 }
 
 impl History {
-    pub(super) fn new() -> Self {
-        Self(Mutex::default())
-    }
-
     /// Records the history until the replica stops.
     pub(super) async fn keep(&self, handle: &Handle) {
         let mut spans = tokio::time::interval(Duration::from_secs(Load::SECONDS));
@@ -151,7 +148,7 @@ impl History {
             round_trips: round_trips
                 .map(|(to, took)| RoundTrip {
                     to,
-                    micros: u64::try_from(took.as_micros()).unwrap_or(u64::MAX),
+                    micros: micros(took),
                 })
                 .collect(),
             transactions: transactions(handle, false)
@@ -255,22 +252,17 @@ fn transactions(handle: &Handle, has_attached: bool) -> Vec<(Transaction, Vec<St
         .map(|(client, open)| (client.attached(&open), client, open))
         .filter(|(attached, ..)| attached.is_empty() != has_attached)
         .map(|(attached, client, open)| {
-            (
-                Transaction {
-                    id: client.id,
-                    waiting: if open.writes {
-                        waiting(&client.database)
-                    } else {
-                        0
-                    },
-                    database: client.database.clone(),
-                    sql: open.sql,
-                    client: client.name().to_owned(),
-                    seconds: open.since.elapsed().as_secs(),
-                    writes: open.writes,
-                },
-                attached.names().to_vec(),
-            )
+            let waiting = open.writes.then(|| waiting(&client.database));
+            let transaction = Transaction {
+                id: client.id,
+                waiting: waiting.unwrap_or(0),
+                database: client.database.clone(),
+                sql: open.sql,
+                client: client.name().to_owned(),
+                seconds: open.since.elapsed().as_secs(),
+                writes: open.writes,
+            };
+            (transaction, attached.names().to_vec())
         })
         .filter(|(open, _)| open.waiting > 0 || open.seconds >= LONG_TRANSACTION.as_secs())
         .collect();

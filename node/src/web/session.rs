@@ -263,10 +263,7 @@ impl Session for WebSession {
             explains: explains(rest),
             done: None,
         };
-        let text = Text::Sql {
-            sql: Arc::clone(&sql),
-            at,
-        };
+        let text = Text::sql(Arc::clone(&sql), at);
         // Remains set if this future is dropped.
         self.is_busy = true;
         let dropped = (self.kept.as_ref()).and_then(|kept| {
@@ -323,10 +320,7 @@ impl Session for WebSession {
     }
 
     async fn describe(&mut self, sql: &str) -> Result<Description, Failure> {
-        let text = Text::Sql {
-            sql: Arc::from(sql),
-            at: 0,
-        };
+        let text = Text::sql(sql, 0);
         self.is_busy = true;
         let database = self.database_for(sql, AccessLevel::Reads)?;
         let described = async {

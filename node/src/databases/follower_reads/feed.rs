@@ -46,19 +46,9 @@ enum FeedError {
     #[error("its engine failed")]
     Panicked,
     #[error(transparent)]
-    Failed(#[from] Error),
-}
-
-impl From<ferrolite_sql::Error> for FeedError {
-    fn from(error: ferrolite_sql::Error) -> Self {
-        Self::Failed(error.into())
-    }
-}
-
-impl From<ferrolite_wal::Error> for FeedError {
-    fn from(error: ferrolite_wal::Error) -> Self {
-        Self::Failed(error.into())
-    }
+    Engine(#[from] ferrolite_sql::Error),
+    #[error(transparent)]
+    Log(#[from] ferrolite_wal::Error),
 }
 
 impl Feed {

@@ -209,12 +209,7 @@ impl Registry {
 
     /// Returns the open databases.
     pub(crate) fn all(&self) -> Vec<Arc<LiveDatabase>> {
-        self.open
-            .lock()
-            .databases
-            .values()
-            .map(Arc::clone)
-            .collect()
+        self.open.lock().databases.values().cloned().collect()
     }
 
     /// The databases that are open, for a checkpoint that is being queued. They can still be closed until the checkpointer

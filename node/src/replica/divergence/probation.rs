@@ -53,14 +53,8 @@ impl Replica {
 
     /// Halts the node if a file has failed a check, and ends a probation that has served its purpose.
     pub(in crate::replica) fn watch_proof(&mut self, now: u64) {
-        if let Some(reason) = self
-            .node
-            .store
-            .proof
-            .failure
-            .get()
-            .filter(|_| self.halted.is_none())
-        {
+        let failure = self.node.store.proof.failure.get();
+        if let Some(reason) = failure.filter(|_| self.halted.is_none()) {
             self.halt(now, reason.clone());
         }
         let (raft, (term, commit)) = (&self.raft, self.probation.goal);
@@ -70,13 +64,8 @@ impl Replica {
         {
             log::info!("this node has caught up, and takes part in elections again");
             self.probation.is_rolled_back = false;
-            self.node
-                .store
-                .proof
-                .superblock
-                .evidence
-                .lock()
-                .is_rolled_back = false;
+            let superblock = &self.node.store.proof.superblock;
+            superblock.evidence.lock().is_rolled_back = false;
             self.send_work(Work::Superblock);
         }
     }

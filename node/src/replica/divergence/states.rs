@@ -5,7 +5,6 @@
 //! stops. If it commits, the follower stops. Until one of the two happens, nothing after the entry is committed.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::{Body, Entry, Event as Input, Index, Message, NodeId, Term};
 
@@ -71,11 +70,7 @@ impl Replica {
         let checked = self.node.store.proof.chain.lock().check(&links, |_| true);
         if let Err(mismatch) = checked {
             log::error!(leader, mismatch:%; "rejected a transaction that builds on another state");
-            self.node
-                .store
-                .counters
-                .state_mismatches
-                .fetch_add(1, Ordering::Relaxed);
+            self.node.store.counters.note_mismatch();
             entries.retain(|it| it.index < mismatch.index);
             links.retain(|it| it.position.index < mismatch.index);
             self.dispute.rejected = Some(mismatch.index);
@@ -124,11 +119,7 @@ impl Replica {
             return;
         }
         log::error!(follower, index; "a follower has rejected a transaction that builds on another state than it has");
-        self.node
-            .store
-            .counters
-            .state_mismatches
-            .fetch_add(1, Ordering::Relaxed);
+        self.node.store.counters.note_mismatch();
         let voters = self
             .raft
             .configuration()

@@ -19,10 +19,7 @@ impl ClientDatabase {
         if ferrolite_sql_text::statements(sql.get(len..)?).any(commits) {
             return None;
         }
-        *text = Text::Sql {
-            sql: begin.into(),
-            at: 0,
-        };
+        *text = Text::sql(begin, 0);
         Some(Original { len, parameters: 0 })
     }
 

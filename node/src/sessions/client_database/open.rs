@@ -16,7 +16,7 @@ use crate::metrics::Client;
 use crate::replica::handle::Handle;
 use crate::scheduling::permits::Purpose;
 use crate::sessions::client_session::ClientSession;
-use crate::sessions::export::run_blocking;
+use crate::sessions::export::has_database;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
@@ -36,6 +36,24 @@ pub(crate) struct OpenOptions<'a> {
     /// How long a statement waits for the node to serve, and by default for the write lock.
     pub(crate) busy_timeout: Duration,
     pub(crate) interrupts: Arc<Interrupts>,
+}
+
+impl<'a> OpenOptions<'a> {
+    /// The options of a session that no client can interrupt.
+    pub(crate) fn new(
+        name: &'a str,
+        level: Level,
+        staleness: Option<Staleness>,
+        busy_timeout: Duration,
+    ) -> Self {
+        Self {
+            name,
+            level,
+            staleness,
+            busy_timeout,
+            interrupts: Arc::default(),
+        }
+    }
 }
 
 /// When a database that does not exist is created. A session with stale reads never creates one.
@@ -167,8 +185,7 @@ pub(crate) async fn wait_until_serving(handle: &Handle, timeout: Duration) -> Re
 /// the node's files were complete, and no other leader can have created the database.
 pub(crate) async fn require_database(handle: &Handle, name: &str) -> Result<(), Failure> {
     let (term, serves) = handle.with_status(|it| (it.term, it.serves));
-    let (looker, wanted) = (handle.clone(), name.to_owned());
-    if run_blocking(move || looker.has_database(&wanted)).await?? {
+    if has_database(handle, name).await? {
         return Ok(());
     }
     handle.confirm().await?;

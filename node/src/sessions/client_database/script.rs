@@ -63,10 +63,7 @@ impl ClientDatabase {
         let (mut effect, mut params) = (Effect::default(), params.into_iter());
         while has_statement(sql.get(*done..).unwrap_or_default()) {
             let at = *done;
-            let text = Text::Sql {
-                sql: Arc::clone(&sql),
-                at,
-            };
+            let text = Text::sql(Arc::clone(&sql), at);
             if at > 0 {
                 // Small statements never wait, so a long script would otherwise not notice a revocation.
                 consume_budget().await;
@@ -91,10 +88,7 @@ impl ClientDatabase {
         if let Some(outline) = Outline::of(sql.get(at..).unwrap_or_default(), |_| true) {
             return Ok(outline.parameter_count());
         }
-        let text = Text::Sql {
-            sql: Arc::clone(&sql),
-            at,
-        };
+        let text = Text::sql(Arc::clone(&sql), at);
         self.prepare_with_retries(&text, move |session, mode| {
             let rest = sql.get(at..).unwrap_or_default();
             let statement = session.sql.prepare_within(rest, session.allowance(mode))?;

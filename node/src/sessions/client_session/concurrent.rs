@@ -398,10 +398,7 @@ impl ClientSession {
         self.sql.set_counters(transcript.counters);
         self.sql.set_allowance(self.allowance(mode));
         transcript.check(self.sql.newest_schema_version(), |entry| {
-            let text = Text::Sql {
-                sql: Arc::clone(&entry.sql),
-                at: 0,
-            };
+            let text = Text::sql(Arc::clone(&entry.sql), 0);
             let mut cached = self
                 .statement(&text, mode)
                 .map_err(|it| Error::Refused(it.message))??;

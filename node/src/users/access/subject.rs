@@ -5,12 +5,13 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use ferrolite_users::schema::DATABASE;
 use ferrolite_users::{Credentials, Level, Principal, Rights};
 
 use crate::sessions::client_session::attachments::ReadRights;
+use crate::sys::clock::unix_time;
 use crate::users::authenticate::Refused;
 use crate::users::{Caller, LoadedUsers, Users, name_in, now};
 
@@ -162,7 +163,6 @@ async fn reached(second: Option<u64>) {
     let Some(second) = second else {
         return std::future::pending().await;
     };
-    let elapsed = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let left = Duration::from_secs(second).saturating_sub(elapsed.unwrap_or_default());
+    let left = Duration::from_secs(second).saturating_sub(unix_time());
     tokio::time::sleep(left.min(MAX_SLEEP)).await;
 }

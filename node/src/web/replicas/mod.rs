@@ -76,7 +76,7 @@ fn other_history() -> Failure {
 /// A client before libsql 0.9.16 does not discard an uncommitted frame, and gets this error from then on.
 fn interrupted() -> Failure {
     let message = "the sync was interrupted; repeat it. If this persists, upgrade the client and delete the local files";
-    Failure::new(ErrorCode::MISUSE, message)
+    Failure::misuse(message)
 }
 
 impl Replicas {
@@ -97,7 +97,7 @@ impl Replicas {
     pub(super) async fn generation(&self, name: &str, may_create: bool) -> Result<u32, Failure> {
         if is_internal(name) || self.handle.store.page_size as usize != PAGE_BYTES {
             let message = "embedded replicas need pages of 4096 bytes, and a database that is not a system database";
-            return Err(Failure::new(ErrorCode::MISUSE, message));
+            return Err(Failure::misuse(message));
         }
         // Otherwise a client that can only read could fill the journal with names.
         if !may_create {
@@ -117,13 +117,8 @@ impl Replicas {
     }
 
     fn keep_start(&self, name: &str, generation: u32, snapshot: Snapshot) -> Result<(), Failure> {
-        let mut charge = self
-            .handle
-            .store
-            .memory
-            .account
-            .reserve(Purpose::Responses, SNAPSHOT_BYTES)?;
-        charge.settle(SNAPSHOT_BYTES);
+        let memory = &self.handle.store.memory;
+        let charge = memory.hold(Purpose::Responses, SNAPSHOT_BYTES)?;
         self.starts
             .issue(name, generation, (snapshot, Arc::new(charge)));
         Ok(())
