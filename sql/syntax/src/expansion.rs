@@ -28,7 +28,7 @@ use turso_parser::ast::{
 };
 
 use crate::ast::scope::Scope;
-use crate::ast::visit::Result;
+use crate::ast::visit::{Result, refuse};
 use crate::ast::work_limit;
 use crate::parser;
 
@@ -207,10 +207,6 @@ pub fn check_stored_views<'a>(
         let qualified = QualifiedName::single(Name::exact((*name).to_owned()));
         Some((*name, measure.table(&qualified, &measure.scope()).err()?))
     })
-}
-
-fn refuse<T>(message: String) -> Result<T> {
-    Err(LimboError::ParseError(message))
 }
 
 fn too_deep<T>() -> Result<T> {

@@ -14,13 +14,15 @@
 use ferrolite_sql_syntax::ast::aggregates::contents::{self, Clause};
 use ferrolite_sql_syntax::ast::aggregates::ownership::{Query, Role};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::LimboError;
-use turso_parser::ast::{Expr, OneSelect, Select, SortedColumn, Stmt, Update};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, refuse};
+use turso_parser::ast::{Expr, OneSelect, SortedColumn, Stmt, Update};
 
 pub(crate) fn check(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     check_target(stmt, scope)?;
-    visit::statement(stmt, scope, &mut AggregateMisuse)
+    visit::selects(stmt, scope, Mode::CTES, |select, outer| {
+        let scope = Scope::for_query(select, outer);
+        contents::arms(select).try_for_each(|(one, order_by)| check_query(one, order_by, &scope))
+    })
 }
 
 /// Rejects aggregates over the rows of an UPDATE or DELETE.
@@ -42,10 +44,7 @@ fn check_target(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
         } => (with, tbl_name, None, Default::default(), where_clause),
         _ => return Ok(()),
     };
-    let mut scope = Scope::within(outer);
-    if let Some(with) = with {
-        scope.define(with);
-    }
+    let mut scope = Scope::for_with(with.as_ref(), outer);
     scope.add_target(table);
     if let Some(from) = from {
         scope.add_from(from);
@@ -59,18 +58,6 @@ fn check_target(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
         .try_for_each(|expr| check_expr(expr, Clause::Where, &query, false).map(drop))
 }
 
-struct AggregateMisuse;
-
-impl Visitor for AggregateMisuse {
-    const NEEDS_NAMES: bool = false;
-    const NEEDS_DEFINED: bool = true;
-
-    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let scope = Scope::for_query(select, outer);
-        contents::arms(select).try_for_each(|(one, order_by)| check_query(one, order_by, &scope))
-    }
-}
-
 fn check_query(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) -> Result {
     let Some(query) = Query::of(one, outer) else {
         return Ok(());
@@ -80,8 +67,7 @@ fn check_query(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope
     let mut is_aggregate = contents::is_grouped(one);
     contents::each(one, order_by, &mut |expr, clause| {
         if clause == Clause::Having && !is_aggregate {
-            let message = "HAVING clause on a non-aggregate query";
-            return Err(LimboError::ParseError(message.to_owned()));
+            return refuse("HAVING clause on a non-aggregate query");
         }
         if clause != Clause::OrderBy || is_sorted {
             is_aggregate |= check_expr(expr, clause, &query, is_aggregate)?;
@@ -106,8 +92,7 @@ fn check_expr(
             Clause::Where if !is_aggregate && !at.is_in_subquery => return misuse(expr, true),
             _ if role == Role::OuterAggregate => return Ok(Descend::Yes),
             Clause::GroupBy => {
-                let message = "aggregate functions are not allowed in the GROUP BY clause";
-                return Err(LimboError::ParseError(message.to_owned()));
+                return refuse("aggregate functions are not allowed in the GROUP BY clause");
             }
             Clause::Result => {}
             Clause::OrderBy | Clause::Having if is_aggregate => {}
@@ -129,8 +114,8 @@ fn check_expr(
 /// Returns SQLite's error. It has one wording for a position that allows no aggregate at all, and one for the others.
 fn misuse(aggregate: &Expr, allows_none: bool) -> Result<Descend> {
     let name = contents::call(aggregate).map_or("", |(name, ..)| name);
-    Err(LimboError::ParseError(match allows_none {
+    refuse(match allows_none {
         true => format!("misuse of aggregate function {name}()"),
         false => format!("misuse of aggregate: {name}()"),
-    }))
+    })
 }

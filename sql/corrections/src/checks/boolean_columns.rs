@@ -14,33 +14,24 @@
 use ferrolite_sql_schema::definitions::check_boolean_word;
 use ferrolite_sql_syntax::ast::patterns::boolean_word;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use turso_parser::ast::{Expr, Name, Stmt};
 
-pub(crate) struct BooleanColumns;
-
-impl Visitor for BooleanColumns {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::all_exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         if let Some(word) = boolean_word(expr)
             && let Some(found) = scope.find(None, word)
             && found.source.table().is_some()
         {
             *expr = Expr::Id(Name::exact(found.name().to_owned()));
         }
-        Ok(Descend::Yes)
-    }
+    })
 }
 
 /// Applies [`check_boolean_word`] to a CREATE INDEX.
 pub fn check_index(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    visit::statement(stmt, scope, &mut IndexWords)
-}
-
-struct IndexWords;
-
-impl Visitor for IndexWords {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+    visit::exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         check_boolean_word(expr, |word| scope.find(None, word).is_some())?;
         Ok(Descend::Yes)
-    }
+    })
 }

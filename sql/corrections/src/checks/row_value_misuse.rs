@@ -13,8 +13,7 @@ use std::collections::HashSet;
 use ferrolite_sql_syntax::ast::row_values::{may_be_row, unwrapped, values, width};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::upserts;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor, refuse};
 use turso_parser::ast::{Expr, Set, Stmt};
 
 pub(crate) fn check(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
@@ -86,6 +85,6 @@ impl Visitor for Misuse {
             }
             _ => "row value misused".to_owned(),
         };
-        Err(LimboError::ParseError(message))
+        refuse(message)
     }
 }

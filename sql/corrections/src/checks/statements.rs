@@ -8,11 +8,12 @@
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_syntax::ast::from_clause;
+use ferrolite_sql_syntax::ast::from_clause::{self, update_from};
+use ferrolite_sql_syntax::ast::patterns::{self, is_one_of};
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use limbo_core::{Connection, LimboError};
-use turso_parser::ast::{FromClause, Name, Select, SelectTable, Stmt, TriggerCmd, Update};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, refuse};
+use limbo_core::Connection;
+use turso_parser::ast::{FromClause, Name, SelectTable, Stmt, TriggerCmd};
 
 /// Rejects CREATE INDEX and CREATE TRIGGER on a missing table, even with IF NOT EXISTS and an existing object of that
 /// name.
@@ -46,23 +47,16 @@ pub fn table(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
     if !is_main || is_known() || is_temporary() {
         return Ok(());
     }
-    Err(LimboError::ParseError(format!(
-        "no such table: main.{table}"
-    )))
+    refuse(format!("no such table: main.{table}"))
 }
 
 /// Refuses a write to the temporary schema table. The engine protects the schema table only under its permanent names.
 pub fn check_schema_table(stmt: &Stmt) -> Result {
     let check = |table: &Name| match is_temporary_schema(table) {
-        true => Err(LimboError::ParseError(
-            "table sqlite_temp_master may not be modified".to_owned(),
-        )),
+        true => refuse("table sqlite_temp_master may not be modified"),
         false => Ok(()),
     };
     match stmt {
-        Stmt::Insert { tbl_name, .. }
-        | Stmt::Update(Update { tbl_name, .. })
-        | Stmt::Delete { tbl_name, .. } => check(&tbl_name.name),
         Stmt::CreateTrigger { commands, .. } => {
             commands.iter().try_for_each(|command| match command {
                 TriggerCmd::Insert { tbl_name, .. }
@@ -71,13 +65,13 @@ pub fn check_schema_table(stmt: &Stmt) -> Result {
                 TriggerCmd::Select(_) => Ok(()),
             })
         }
-        _ => Ok(()),
+        _ => patterns::target(stmt).map_or(Ok(()), |table| check(&table.name)),
     }
 }
 
 fn is_temporary_schema(table: &Name) -> bool {
-    let mut names = ["sqlite_temp_master", "sqlite_temp_schema"].into_iter();
-    names.any(|name| name.eq_ignore_ascii_case(table.as_str()))
+    let names = ["sqlite_temp_master", "sqlite_temp_schema"];
+    is_one_of(table.as_str(), &names)
 }
 
 /// Whether a text may name the temporary schema table.
@@ -92,37 +86,25 @@ pub fn may_name_temporary_schema(sql: &str) -> bool {
 
 /// Rejects the temporary schema table in any other database. The engine would read that database's schema table.
 pub fn check_temporary_schema(stmt: &mut Stmt) -> Result {
-    if let Stmt::Update(Update {
-        from: Some(from), ..
-    }) = stmt
-    {
-        TemporarySchema::check(from)?;
+    if let Some(from) = update_from(stmt) {
+        check_from(from)?;
     }
-    visit::statement(stmt, &Scope::of(&EMPTY_SCHEMA), &mut TemporarySchema)
+    let scope = Scope::of(&EMPTY_SCHEMA);
+    visit::selects(stmt, &scope, Mode::SYNTAX, |select, _| {
+        from_clause::froms(select).try_for_each(check_from)
+    })
 }
 
-struct TemporarySchema;
-
-impl TemporarySchema {
-    fn check(from: &mut FromClause) -> Result {
-        let mut missing = None;
-        from_clause::tables(from, &mut |table| {
-            if let SelectTable::Table(name, ..) = table
-                && let Some(database) = name.namespace.as_ref().map(Name::as_str)
-                && !database.eq_ignore_ascii_case("temp")
-                && is_temporary_schema(&name.name)
-            {
-                missing = Some(format!("no such table: {database}.{}", name.name.as_str()));
-            }
-        });
-        missing.map_or(Ok(()), |message| Err(LimboError::ParseError(message)))
-    }
-}
-
-impl Visitor for TemporarySchema {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        from_clause::froms(select).try_for_each(Self::check)
-    }
+fn check_from(from: &mut FromClause) -> Result {
+    let mut missing = None;
+    from_clause::tables(from, &mut |table| {
+        if let SelectTable::Table(name, ..) = table
+            && let Some(database) = name.namespace.as_ref().map(Name::as_str)
+            && !database.eq_ignore_ascii_case("temp")
+            && is_temporary_schema(&name.name)
+        {
+            missing = Some(format!("no such table: {database}.{}", name.name.as_str()));
+        }
+    });
+    missing.map_or(Ok(()), refuse)
 }

@@ -8,8 +8,7 @@
 
 use ferrolite_sql_runtime::context::{SessionContext, temporary};
 use ferrolite_sql_syntax::ast::scope::{Relation, Scope};
-use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use turso_parser::ast::Stmt;
 
 /// Replaces the qualifier `temp` of a trigger's name with the keyword, and rejects any qualifier beside the keyword.
@@ -24,8 +23,7 @@ pub fn unqualify(stmt: &mut Stmt) -> Result {
         && trigger_name.namespace.take().is_some()
         && std::mem::replace(has_keyword, true)
     {
-        let message = "temporary trigger may not have qualified name";
-        return Err(LimboError::ParseError(message.to_owned()));
+        return refuse("temporary trigger may not have qualified name");
     }
     Ok(())
 }
@@ -49,8 +47,8 @@ pub fn check_table(stmt: &Stmt, client: &SessionContext) -> Result {
     }
     let database = tbl_name.namespace.iter();
     let database: String = database.map(|it| format!("{}.", it.as_str())).collect();
-    Err(LimboError::ParseError(format!(
+    refuse(format!(
         "no such table: {database}{}",
         tbl_name.name.as_str()
-    )))
+    ))
 }

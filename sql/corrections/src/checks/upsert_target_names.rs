@@ -9,8 +9,7 @@
 use ferrolite_sql_functions as functions;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::upserts;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, refuse};
 use turso_parser::ast::{Expr, Stmt};
 
 pub(crate) fn check(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
@@ -25,16 +24,14 @@ pub(crate) fn check(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     for target in upserts::targets(stmt) {
         let terms = target.targets.iter_mut().map(|term| &mut term.expr);
         for expr in terms.chain(&mut target.where_clause) {
-            visit::expr(expr, &row, &mut Names)?;
+            check_names(expr, &row)?;
         }
     }
     Ok(())
 }
 
-struct Names;
-
-impl Visitor for Names {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+fn check_names(expr: &mut Expr, row: &Scope<'_>) -> Result {
+    visit::exprs(expr, row, Mode::NAMES, |expr, scope| {
         let message = match &*expr {
             // A word in double quotes may be a string.
             Expr::Id(name) if !name.quoted_with('"') && scope.lacks(name.as_str()) => {
@@ -51,6 +48,6 @@ impl Visitor for Names {
             Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => return Ok(Descend::No),
             _ => return Ok(Descend::Yes),
         };
-        Err(LimboError::ParseError(message))
-    }
+        refuse(message)
+    })
 }

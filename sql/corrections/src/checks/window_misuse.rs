@@ -11,8 +11,7 @@
 use ferrolite_sql_syntax::ast::aggregates::contents::{self, Contents, Shape};
 use ferrolite_sql_syntax::ast::aggregates::ownership::{Query, Role};
 use ferrolite_sql_syntax::ast::scope::{Scope, aliased_in};
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor, refuse};
 use turso_parser::ast::{
     Expr, FrameBound, FrameMode, OneSelect, Over, Select, SortedColumn, Window,
 };
@@ -50,10 +49,6 @@ impl Visitor for WindowMisuse {
     }
 }
 
-fn reject<T>(message: impl Into<String>) -> Result<T> {
-    Err(LimboError::ParseError(message.into()))
-}
-
 /// Rejects a frame whose end is of an earlier kind than its start.
 fn check_bounds(window: &Window) -> Result {
     use FrameBound::{CurrentRow, Following, Preceding};
@@ -62,7 +57,7 @@ fn check_bounds(window: &Window) -> Result {
         Some(
             (CurrentRow | Following(_), Some(Preceding(_)))
             | (Following(_), Some(CurrentRow) | None),
-        ) => reject("unsupported frame specification"),
+        ) => refuse("unsupported frame specification"),
         _ => Ok(()),
     }
 }
@@ -77,7 +72,7 @@ fn check_range(window: &Window) -> Result {
         && window.order_by.len() != 1
         && bounds.any(|it| matches!(it, FrameBound::Preceding(_) | FrameBound::Following(_)))
     {
-        return reject("RANGE with offset PRECEDING/FOLLOWING requires one ORDER BY expression");
+        return refuse("RANGE with offset PRECEDING/FOLLOWING requires one ORDER BY expression");
     }
     Ok(())
 }
@@ -101,7 +96,7 @@ fn check_positions(
                 && let Some(shown) = aliased_in(&columns, name.as_str())
                 && Contents::of(&mut shown.clone())?.window
             {
-                return reject(format!(
+                return refuse(format!(
                     "misuse of aliased window function {}",
                     name.as_str()
                 ));
@@ -112,7 +107,7 @@ fn check_positions(
                     let is_nested = !std::mem::take(&mut is_root) && !at.is_in_subquery;
                     match contents::call(operand) {
                         Some((name, ..)) if is_nested && contents::is_window(operand) => {
-                            reject(format!("misuse of window function {name}()"))
+                            refuse(format!("misuse of window function {name}()"))
                         }
                         _ => Ok(Descend::Yes),
                     }

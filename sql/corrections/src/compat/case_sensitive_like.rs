@@ -2,52 +2,29 @@
 
 use ferrolite_sql_functions::like::FUNCTION;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, FunctionTail, LikeOperator, Name, UnaryOperator};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use turso_parser::ast::{Expr, LikeOperator, Name, Stmt, UnaryOperator};
 
-pub(crate) struct CaseSensitive;
-
-impl Visitor for CaseSensitive {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            Expr::FunctionCall { name, .. } if name.as_str().eq_ignore_ascii_case("like") => {
-                *name = Name::exact(FUNCTION.to_owned());
-            }
-            Expr::Like {
-                op: LikeOperator::Like,
-                ..
-            } => {
-                let like = std::mem::replace(expr, Expr::Literal(turso_parser::ast::Literal::Null));
-                if let Expr::Like {
-                    lhs,
-                    not,
-                    rhs,
-                    escape,
-                    ..
-                } = like
-                {
-                    let call = Expr::FunctionCall {
-                        name: Name::exact(FUNCTION.to_owned()),
-                        distinctness: None,
-                        args: [rhs, lhs].into_iter().chain(escape).collect(),
-                        order_by: Vec::new(),
-                        within_group: Vec::new(),
-                        filter_over: FunctionTail {
-                            filter_clause: None,
-                            over_clause: None,
-                        },
-                    };
-                    *expr = if not {
-                        Expr::Unary(UnaryOperator::Not, Box::new(call))
-                    } else {
-                        call
-                    };
-                }
-            }
-            _ => {}
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::all_exprs(stmt, scope, Mode::SYNTAX, |expr, _| match expr {
+        Expr::FunctionCall { name, .. } if name.as_str().eq_ignore_ascii_case("like") => {
+            *name = Name::exact(FUNCTION.to_owned());
         }
-        Ok(Descend::Yes)
-    }
+        Expr::Like {
+            op: LikeOperator::Like,
+            lhs,
+            not,
+            rhs,
+            escape,
+        } => {
+            let operands = [rhs, lhs].into_iter().chain(escape);
+            let operands = operands.map(|it| std::mem::take(&mut **it));
+            let call = ferrolite_sql_functions::expr(FUNCTION, operands.collect());
+            *expr = match not {
+                true => Expr::unary(UnaryOperator::Not, call),
+                false => call,
+            };
+        }
+        _ => {}
+    })
 }

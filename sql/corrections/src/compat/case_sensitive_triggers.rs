@@ -7,12 +7,14 @@
 
 use ferrolite_sql_bytecode::instructions::table_of;
 use ferrolite_sql_bytecode::recognition::Recognition;
-use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram, Subprogram, programs};
+use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram, programs};
 use ferrolite_sql_functions::like::FUNCTION;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::{Func, LimboError};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, refuse};
+use limbo_core::Func;
 use turso_parser::ast::{Expr, LikeOperator};
+
+use crate::workarounds::triggers::called_trigger;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
     programs::instructions(program).any(is_like)
@@ -28,17 +30,15 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     }
     if has_like(stored_expressions(program))? {
         if program.is_subprogram {
-            return Err(LimboError::ParseError(
-                "under case_sensitive_like, a trigger cannot use an index or generated column that contains LIKE"
-                    .to_owned(),
-            ));
+            return refuse(
+                "under case_sensitive_like, a trigger cannot use an index or generated column that contains LIKE",
+            );
         }
         if has_like(shared_conditions(program))? {
-            return Err(LimboError::ParseError(
+            return refuse(
                 "under case_sensitive_like, a statement cannot use LIKE both in an index or generated column and in a \
-                 CHECK constraint or a trigger's WHEN; use GLOB in the constraint or trigger"
-                    .to_owned(),
-            ));
+                 CHECK constraint or a trigger's WHEN; use GLOB in the constraint or trigger",
+            );
         }
         return Ok(Recognition::Complete);
     }
@@ -51,11 +51,17 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
 }
 
 fn has_like<'a>(expressions: impl Iterator<Item = &'a Expr>) -> Result<bool> {
-    let mut found = HasLike(false);
+    let (mut found, scope) = (false, Scope::of(&EMPTY_SCHEMA));
     for expr in expressions {
-        visit::expr(&mut expr.clone(), &Scope::of(&EMPTY_SCHEMA), &mut found)?;
+        visit::all_exprs(&mut expr.clone(), &scope, Mode::SYNTAX, |expr, _| {
+            found |= match expr {
+                Expr::FunctionCall { name, .. } => name.as_str().eq_ignore_ascii_case("like"),
+                Expr::Like { op, .. } => *op == LikeOperator::Like,
+                _ => false,
+            };
+        })?;
     }
-    Ok(found.0)
+    Ok(found)
 }
 
 /// Returns the CHECK constraints and the conditions of triggers that may be compiled into a program.
@@ -67,15 +73,7 @@ fn shared_conditions(program: &PreparedProgram) -> impl Iterator<Item = &Expr> {
                 .flat_map(|it| &it.check_constraints);
             checks.map(|it| &it.expr).collect()
         }
-        Insn::Program {
-            program: Subprogram::PreparedProgram(called),
-            ..
-        } => called
-            .trigger
-            .iter()
-            .flat_map(|it| &it.when_clause)
-            .collect(),
-        _ => Vec::new(),
+        _ => Vec::from_iter(called_trigger(instruction).and_then(|it| it.when_clause.as_ref())),
     })
 }
 
@@ -92,19 +90,4 @@ fn stored_expressions(program: &PreparedProgram) -> impl Iterator<Item = &Expr> 
         }
         _ => Vec::new(),
     })
-}
-
-struct HasLike(bool);
-
-impl Visitor for HasLike {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.0 |= match expr {
-            Expr::FunctionCall { name, .. } => name.as_str().eq_ignore_ascii_case("like"),
-            Expr::Like { op, .. } => *op == LikeOperator::Like,
-            _ => false,
-        };
-        Ok(Descend::Yes)
-    }
 }

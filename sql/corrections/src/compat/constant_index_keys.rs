@@ -9,7 +9,7 @@
 //! again. The `+` makes it an expression.
 
 use ferrolite_sql_syntax::ast::scope::Scope;
-use turso_parser::ast::{Expr, Literal, QualifiedName, Stmt, UnaryOperator};
+use turso_parser::ast::{Expr, QualifiedName, Stmt, UnaryOperator};
 
 pub fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) {
     let Stmt::CreateIndex {
@@ -38,7 +38,7 @@ fn as_expression(key: &mut Expr, table: &Scope<'_>) {
         Expr::Id(name) | Expr::Name(name)
             if name.quoted_with('"') && table.lacks(name.as_str()) =>
         {
-            let word = std::mem::replace(key, Expr::Literal(Literal::Null));
+            let word = std::mem::take(key);
             *key = Expr::Unary(UnaryOperator::Positive, Box::new(word));
         }
         _ => {}

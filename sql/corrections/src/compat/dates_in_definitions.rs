@@ -16,48 +16,30 @@
 //! if the names have the same case, such as the argument of another function. The program checks those calls.
 
 use ferrolite_sql_functions::dates::{self, INDIRECT, Place, hides_calls, is_date_call};
+use ferrolite_sql_syntax::ast::definitions::{self, Role};
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use turso_parser::ast::{
-    AlterTable, AlterTableBody, ColumnConstraint, ColumnDefinition, CreateTableBody, Expr, Literal,
-    Name, Stmt, TableConstraint,
-};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use turso_parser::ast::{Expr, Literal, Name, Stmt};
 
 /// Marks the calls in a table, an added column or an index.
 pub(crate) fn mark(stmt: &mut Stmt) -> Result {
     make_direct(stmt)?;
-    match stmt {
-        Stmt::CreateTable {
-            body:
-                CreateTableBody::ColumnsAndConstraints {
-                    columns,
-                    constraints,
-                    ..
-                },
-            ..
-        } => {
-            for own in constraints {
-                if let TableConstraint::Check { expr, .. } = &mut own.constraint {
-                    walk(expr, Mark(Place::Check))?;
-                }
-            }
-            columns.iter_mut().try_for_each(mark_column)
-        }
-        Stmt::AlterTable(AlterTable {
-            body: AlterTableBody::AddColumn(column),
-            ..
-        }) => mark_column(column),
-        Stmt::CreateIndex {
-            columns,
-            where_clause,
-            ..
-        } => {
-            let keys = columns.iter_mut().map(|key| &mut key.expr);
-            let mut exprs = keys.chain(where_clause);
-            exprs.try_for_each(|expr| walk(expr, Mark(Place::Index)))
-        }
-        _ => Ok(()),
+    if let Stmt::CreateIndex {
+        columns,
+        where_clause,
+        ..
+    } = stmt
+    {
+        let keys = columns.iter_mut().map(|key| &mut key.expr);
+        let mut exprs = keys.chain(where_clause);
+        return exprs.try_for_each(|expr| mark_calls(expr, Place::Index));
     }
+    let mut exprs = definitions::exprs(stmt).into_iter().flatten();
+    exprs.try_for_each(|(role, expr)| match role {
+        Role::Check => mark_calls(expr, Place::Check),
+        Role::Generated => mark_calls(expr, Place::Generated),
+        Role::Default => Ok(()),
+    })
 }
 
 /// Returns the text of a definition with its calls marked, or `None` if it has none.
@@ -68,60 +50,9 @@ pub fn marked_text(sql: &str) -> Option<String> {
     (stmt != written).then(|| stmt.to_string())
 }
 
-fn mark_column(column: &mut ColumnDefinition) -> Result {
-    let mut constraints = column.constraints.iter_mut();
-    constraints.try_for_each(|own| match &mut own.constraint {
-        ColumnConstraint::Check { expr, .. } => walk(expr, Mark(Place::Check)),
-        ColumnConstraint::Generated { expr, .. } => walk(expr, Mark(Place::Generated)),
-        _ => Ok(()),
-    })
-}
-
 /// Makes the calls in the condition of a new partial index indirect.
 pub(crate) fn make_indirect(stmt: &mut Stmt) -> Result {
-    condition(stmt).map_or(Ok(()), |condition| walk(condition, Indirect))
-}
-
-/// Undoes [`make_indirect`].
-pub fn make_direct(stmt: &mut Stmt) -> Result {
-    condition(stmt).map_or(Ok(()), |condition| walk(condition, Direct))
-}
-
-fn condition(stmt: &mut Stmt) -> Option<&mut Expr> {
-    match stmt {
-        Stmt::CreateIndex { where_clause, .. } => where_clause.as_deref_mut(),
-        _ => None,
-    }
-}
-
-fn walk(expr: &mut Expr, mut visitor: impl Visitor) -> Result {
-    visit::expr(expr, &Scope::of(&EMPTY_SCHEMA), &mut visitor)
-}
-
-struct Mark(Place);
-
-impl Visitor for Mark {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        if let Expr::FunctionCall { name, args, .. } = expr
-            && is_date_call(name, args)
-        {
-            *name = Name::exact(self.0.marked(name.as_str()));
-        }
-        Ok(match self.0 == Place::Index && hides_calls(expr) {
-            true => Descend::No,
-            false => Descend::Yes,
-        })
-    }
-}
-
-struct Indirect;
-
-impl Visitor for Indirect {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+    in_condition(stmt, |expr, _| {
         if let Expr::FunctionCall { name, args, .. } = expr
             && is_date_call(name, args)
         {
@@ -129,16 +60,12 @@ impl Visitor for Indirect {
             let called = Literal::String(called.as_literal());
             args.insert(0, Box::new(Expr::Literal(called)));
         }
-        Ok(Descend::Yes)
-    }
+    })
 }
 
-struct Direct;
-
-impl Visitor for Direct {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+/// Undoes [`make_indirect`].
+pub fn make_direct(stmt: &mut Stmt) -> Result {
+    in_condition(stmt, |expr, _| {
         if let Expr::FunctionCall { name, args, .. } = expr
             && name.as_str() == INDIRECT
             && let Some(Expr::Literal(Literal::String(called))) = args.first().map(AsRef::as_ref)
@@ -147,6 +74,28 @@ impl Visitor for Direct {
             *name = Name::exact(called.trim_matches('\'').to_owned());
             args.remove(0);
         }
-        Ok(Descend::Yes)
-    }
+    })
+}
+
+/// Calls `act` for each expression in the condition of a partial index.
+fn in_condition(stmt: &mut Stmt, act: fn(&mut Expr, &Scope<'_>)) -> Result {
+    let condition = match stmt {
+        Stmt::CreateIndex { where_clause, .. } => where_clause.as_deref_mut(),
+        _ => None,
+    };
+    condition.map_or(Ok(()), |it| {
+        visit::all_exprs(it, &Scope::of(&EMPTY_SCHEMA), Mode::SYNTAX, act)
+    })
+}
+
+fn mark_calls(expr: &mut Expr, place: Place) -> Result {
+    let scope = Scope::of(&EMPTY_SCHEMA);
+    visit::exprs(expr, &scope, Mode::SYNTAX, |expr, _| {
+        if let Expr::FunctionCall { name, args, .. } = expr
+            && is_date_call(name, args)
+        {
+            *name = Name::exact(place.marked(name.as_str()));
+        }
+        Ok(Descend::unless(place == Place::Index && hides_calls(expr)))
+    })
 }

@@ -6,7 +6,9 @@
 //!
 //! The engine reports the unknown database. The replacement has a name that no object can have.
 
-use turso_parser::ast::{Name, QualifiedName, Stmt};
+use ferrolite_sql_syntax::ast::patterns::is_one_of;
+use ferrolite_sql_syntax::edits::build;
+use turso_parser::ast::Stmt;
 
 /// Attached databases have been resolved already.
 pub fn rewrite(stmt: &mut Stmt) {
@@ -27,14 +29,11 @@ pub fn rewrite(stmt: &mut Stmt) {
         trigger_name: name,
     } = stmt
         && let Some(database) = &name.namespace
-        && !["main", "temp"]
-            .iter()
-            .any(|it| database.as_str().eq_ignore_ascii_case(it))
+        && !is_one_of(database.as_str(), &["main", "temp"])
     {
-        let [database, name] = ["main", "sqlite_absent"].map(|it| Name::exact(it.to_owned()));
         *stmt = Stmt::DropIndex {
             if_exists: true,
-            idx_name: QualifiedName::fullname(database, name),
+            idx_name: build::full_name("main", "sqlite_absent"),
         };
     }
 }

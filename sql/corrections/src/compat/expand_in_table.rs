@@ -8,7 +8,7 @@
 use ferrolite_sql_syntax::ast::properties::all_of;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Literal, SelectTable};
+use turso_parser::ast::{Expr, SelectTable};
 
 pub struct ExpandInTable;
 
@@ -19,7 +19,7 @@ impl Visitor for ExpandInTable {
         if !matches!(expr, Expr::InTable { .. }) {
             return Ok(Descend::Yes);
         }
-        let found = std::mem::replace(expr, Expr::Literal(Literal::Null));
+        let found = std::mem::take(expr);
         if let Expr::InTable {
             lhs,
             not,

@@ -14,25 +14,21 @@ use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
-use ferrolite_sql_syntax::ast::from_clause::{froms, tables};
 use ferrolite_sql_syntax::ast::scope::{self, Output, Relation, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{naming, properties};
-use ferrolite_sql_syntax::edits::nesting;
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor, refuse};
+use ferrolite_sql_syntax::ast::{from_clause, naming, properties};
+use ferrolite_sql_syntax::edits::{build, nesting};
 use ferrolite_sql_syntax::expansion;
 use ferrolite_sql_syntax::parser::empty_in_sort_term;
-use limbo_core::Dialect;
 use limbo_core::schema::{Schema, View};
-use limbo_core::{Connection, LimboError, SqliteDialect};
+use limbo_core::{Connection, Dialect, SqliteDialect};
 use turso_parser::ast::{
     As, Cmd, Expr, FromClause, Indexed, Name, OneSelect, QualifiedName, ResultColumn, Select,
-    SelectTable, Stmt, Update,
+    SelectTable, Stmt,
 };
 
 use super::expand_in_table::ExpandInTable;
-use super::queries::nested_join_columns::NestedJoinColumns;
-use super::queries::unused_ctes::RemoveUnusedCtes;
-use super::queries::{boolean_names, view_qualifiers};
+use super::queries::{boolean_names, nested_join_columns, unused_ctes, view_qualifiers};
 use super::subquery_column_names;
 
 #[derive(Default)]
@@ -52,19 +48,8 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     view_qualifiers::rewrite(stmt, scope)?;
     let mut views = ExpandViews::default();
     visit::statement(stmt, scope, &mut views)?;
-    let Stmt::Update(Update {
-        with,
-        from: Some(from),
-        ..
-    }) = stmt
-    else {
-        return Ok(());
-    };
-    let mut scope = Scope::within(scope);
-    if let Some(with) = with {
-        scope.define(with);
-    }
-    views.expand_all(from, &scope)
+    from_clause::of_update(stmt, scope)
+        .map_or(Ok(()), |(from, scope)| views.expand_all(from, &scope))
 }
 
 /// Refuses a view that is too large to compile. Other names pass.
@@ -109,7 +94,7 @@ impl Visitor for ExpandViews {
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         let scope = Scope::for_query(select, outer);
-        froms(select).try_for_each(|from| self.expand_all(from, &scope))
+        from_clause::froms(select).try_for_each(|from| self.expand_all(from, &scope))
     }
 
     /// The table after an IN may be a view too.
@@ -120,13 +105,7 @@ impl Visitor for ExpandViews {
 
 impl ExpandViews {
     fn expand_all(&mut self, from: &mut FromClause, scope: &Scope<'_>) -> Result {
-        let mut done = Ok(());
-        tables(from, &mut |table| {
-            if done.is_ok() {
-                done = self.expand(table, scope);
-            }
-        });
-        done
+        from_clause::try_tables(from, |table| self.expand(table, scope))
     }
 
     fn expand(&mut self, table: &mut SelectTable, scope: &Scope<'_>) -> Result {
@@ -147,30 +126,22 @@ impl ExpandViews {
             return Ok(());
         };
         if let Some(message) = misuse {
-            return Err(LimboError::ParseError(message));
+            return refuse(message);
         }
         if self.inside.iter().any(|outer| Arc::ptr_eq(outer, &view)) {
-            let words = format!("view {} is circularly defined", view.name);
-            return Err(LimboError::ParseError(words));
+            return refuse(format!("view {} is circularly defined", view.name));
         }
         let mut select = empty_in_sort_term::query_of(&view);
         // Only the schema was in scope where the view was defined.
         let nothing = Scope::of(scope.schema);
         // An unused common table expression may refer to the view itself.
-        visit::select(&mut select, &nothing, &mut RemoveUnusedCtes)?;
+        unused_ctes::remove(&mut select, &nothing)?;
         if is_permanent && temporary::has_any(scope.schema) {
             let is_taken = |table: &str| temporary::is_temporary(scope.schema, table);
-            visit::select(
-                &mut select,
-                &nothing,
-                &mut QualifyTables {
-                    is_taken,
-                    main_only: true,
-                },
-            )?;
+            visit::select(&mut select, &nothing, &mut qualifying(is_taken, true))?;
         }
         view_qualifiers::rewrite_in_view(&mut select, &nothing)?;
-        visit::select(&mut select, &nothing, &mut NestedJoinColumns::default())?;
+        nested_join_columns::rewrite(&mut select, &nothing)?;
         subquery_column_names::rewrite_in_view(&mut select, &nothing)?;
         self.inside.push(Arc::clone(&view));
         let read = visit::select(&mut select, &nothing, self);
@@ -185,27 +156,16 @@ impl ExpandViews {
             if wanted != given && !outputs.iter().any(|output| output.is_unknown) {
                 let name = &view.name;
                 let message = format!("expected {wanted} columns for '{name}' but got {given}");
-                return Err(LimboError::ParseError(message));
+                return refuse(message);
             }
             name_columns(&mut select, &view.explicit_columns, &nothing);
         }
         if scope.defines() {
             let is_taken = |table: &str| scope.is_defined(table);
-            visit::select(
-                &mut select,
-                &nothing,
-                &mut QualifyTables {
-                    is_taken,
-                    main_only: false,
-                },
-            )?;
+            visit::select(&mut select, &nothing, &mut qualifying(is_taken, false))?;
         }
         let alias = alias.take().or_else(|| Some(As::As(name.name.clone())));
-        *table = SelectTable::Select {
-            select,
-            alias,
-            lateral: false,
-        };
+        *table = build::derived(select, alias);
         Ok(())
     }
 }
@@ -263,11 +223,18 @@ fn name_unnamed(view: &mut View, select: &Select) {
     }
 }
 
-/// Qualifies the schema tables whose names would resolve differently where the query is inserted.
-pub(crate) struct QualifyTables<F> {
-    pub(crate) is_taken: F,
-    /// The query reads the main schema only.
-    pub(crate) main_only: bool,
+/// Qualifies the schema tables whose names would resolve differently where the query is inserted. With
+/// `main_only` the query reads the main schema only.
+pub(crate) fn qualifying(is_taken: impl Fn(&str) -> bool, main_only: bool) -> impl Visitor {
+    QualifyTables {
+        is_taken,
+        main_only,
+    }
+}
+
+struct QualifyTables<F> {
+    is_taken: F,
+    main_only: bool,
 }
 
 impl<F: Fn(&str) -> bool> Visitor for QualifyTables<F> {
@@ -280,21 +247,18 @@ impl<F: Fn(&str) -> bool> Visitor for QualifyTables<F> {
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         let scope = Scope::for_query(select, outer);
-        for from in froms(select) {
-            tables(from, &mut |table| {
-                if let SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) = table
-                    && let called = name.name.as_str()
-                    && name.namespace.is_none()
-                    && !scope.is_defined(called)
-                    && (self.is_taken)(called)
-                {
-                    let is_temporary =
-                        !self.main_only && temporary::is_temporary(scope.schema, called);
-                    let qualifier = if is_temporary { "temp" } else { "main" };
-                    name.namespace = Some(Name::exact(qualifier.to_owned()));
-                }
-            });
-        }
+        from_clause::each_table(select, |table| {
+            if let SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) = table
+                && let called = name.name.as_str()
+                && name.namespace.is_none()
+                && !scope.is_defined(called)
+                && (self.is_taken)(called)
+            {
+                let is_temporary = !self.main_only && temporary::is_temporary(scope.schema, called);
+                let qualifier = if is_temporary { "temp" } else { "main" };
+                name.namespace = Some(Name::exact(qualifier.to_owned()));
+            }
+        });
         Ok(())
     }
 }
@@ -304,13 +268,10 @@ pub(crate) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<
     if needs_outer_query(select, names, outer) {
         nesting::nest_with(select, outer, |_, column| column);
     }
-    let mut scope = Scope::for_query(select, outer);
-    let OneSelect::Select { columns, from, .. } = &mut select.body.select else {
+    let scope = Scope::for_first_arm(select, outer);
+    let OneSelect::Select { columns, .. } = &mut select.body.select else {
         return;
     };
-    if let Some(from) = from {
-        scope.add_from(from);
-    }
     let shown = std::mem::take(columns)
         .into_iter()
         .flat_map(|column| match column {

@@ -7,9 +7,8 @@
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary::{self, Schemas};
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use ferrolite_sql_syntax::parser::schema_text;
-use limbo_core::LimboError;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{QualifiedName, Stmt, TransactionType, TriggerTime};
 
@@ -97,7 +96,7 @@ fn change(stmt: &Stmt, sql: &str, schemas: &Schemas, on_temporary: bool) -> Resu
     let name = trigger_name.name.as_str();
     let (view, if_not_exists) = (tbl_name.name.as_str().to_owned(), *if_not_exists);
     if !on_temporary && (is_elsewhere(tbl_name) || !is_temporary && is_elsewhere(trigger_name)) {
-        return Err(LimboError::ParseError(format!("no such table: {tbl_name}")));
+        return refuse(format!("no such table: {tbl_name}"));
     }
     let owner = match is_temporary {
         true => schemas.temporary(),
@@ -135,7 +134,6 @@ pub fn is_new(
     view: &str,
     if_not_exists: bool,
 ) -> Result<bool> {
-    let refuse = |message: String| Err(LimboError::ParseError(message));
     let mut triggers = owner.into_iter().flat_map(|it| it.triggers(MAIN));
     if triggers.any(|trigger| trigger.name.eq_ignore_ascii_case(name)) {
         if if_not_exists {

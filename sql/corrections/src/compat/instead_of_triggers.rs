@@ -26,12 +26,12 @@ use ferrolite_sql_syntax::ast::properties::{self, bracketed};
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::triggers::as_statement;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_text::literal;
 use limbo_core::LimboError;
 use limbo_core::schema::{BTreeTable, Schema, Table, Trigger, View};
 use turso_parser::ast::{
-    Expr, Literal, Name, OneSelect, Operator, ResolveType, ResultColumn, Select, SelectBody, Stmt,
-    TriggerCmd, TriggerEvent, TriggerTime,
+    Expr, Literal, Name, Operator, ResolveType, Stmt, TriggerCmd, TriggerEvent, TriggerTime,
 };
 
 use super::view_columns::{self, ViewColumn};
@@ -269,8 +269,9 @@ pub fn convert(
         let positions = names
             .iter()
             .filter_map(|column| view_columns::position(columns, column));
+        let list = build::qualified("new", ASSIGNED);
         let is_assigned = positions
-            .map(|nth| functions::expr("instr", vec![new(ASSIGNED.to_owned()), assigned([nth])]))
+            .map(|nth| functions::expr("instr", vec![list.clone(), assigned([nth])]))
             .reduce(|one, other| Expr::Binary(Box::new(one), Operator::Or, Box::new(other)));
         let is_assigned = bracketed(is_assigned.unwrap_or_else(properties::nothing));
         let when = properties::both(Some(is_assigned), converted.when_clause.map(bracketed));
@@ -285,10 +286,6 @@ pub fn convert(
     Ok(converted)
 }
 
-fn new(column: String) -> Expr {
-    Expr::Qualified(Name::exact("new".to_owned()), Name::exact(column))
-}
-
 /// Replaces the columns of OLD and NEW with those of the stand-in table.
 struct MapOldAndNew<'a> {
     event: Event,
@@ -297,15 +294,11 @@ struct MapOldAndNew<'a> {
 
 /// Returns a value with an integer converted to REAL. In an INSERT, SQLite applies no other affinity.
 fn as_real(value: Expr) -> Expr {
-    let literal = |literal| Box::new(Expr::Literal(literal));
-    let zero = literal(Literal::Numeric("0.0".to_owned()));
-    let real = Expr::Binary(Box::new(value.clone()), Operator::Add, zero);
+    let integer = Expr::Literal(Literal::String("'integer'".to_owned()));
+    let real = Expr::binary(value.clone(), Operator::Add, build::number("0.0"));
     Expr::Case {
         base: Some(Box::new(functions::expr("typeof", vec![value.clone()]))),
-        when_then_pairs: vec![(
-            literal(Literal::String("'integer'".to_owned())),
-            Box::new(real),
-        )],
+        when_then_pairs: vec![(Box::new(integer), Box::new(real))],
         else_expr: Some(Box::new(value)),
     }
 }
@@ -325,7 +318,7 @@ impl Visitor for MapOldAndNew<'_> {
             if found.source.table().is_none()
                 && let Some(nth) = found.column
             {
-                let value = new(format!("{short}{nth}"));
+                let value = build::qualified("new", &format!("{short}{nth}"));
                 let affinity = self.columns.get(nth).and_then(|it| it.affinity);
                 *expr = match (self.event, affinity) {
                     (Event::Insert, Some(Affinity::Real)) => as_real(value),
@@ -356,35 +349,8 @@ fn discard_trigger(table: &str) -> Trigger {
         TriggerEvent::Insert,
         true,
         None,
-        vec![TriggerCmd::Select(select(vec![ignore], None, None))],
+        vec![TriggerCmd::Select(properties::select_value(ignore))],
         false,
         None,
     )
-}
-
-/// Builds a query with these result columns.
-pub(crate) fn select(
-    shown: Vec<Expr>,
-    from: Option<turso_parser::ast::FromClause>,
-    where_clause: Option<Box<Expr>>,
-) -> Select {
-    let columns = shown
-        .into_iter()
-        .map(|value| ResultColumn::Expr(Box::new(value), None));
-    Select {
-        with: None,
-        body: SelectBody {
-            select: OneSelect::Select {
-                distinctness: None,
-                columns: columns.collect(),
-                from,
-                where_clause,
-                group_by: None,
-                window_clause: Vec::new(),
-            },
-            compounds: Vec::new(),
-        },
-        order_by: Vec::new(),
-        limit: None,
-    }
 }

@@ -107,23 +107,16 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
     };
     let nothing = Scope::of(outer.schema);
     let mut last = Extremes(Vec::new());
-    for column in &mut *columns {
-        if let ResultColumn::Expr(shown, _) = column {
-            visit::expr(shown, &nothing, &mut last)?;
-        }
-    }
-    for term in &mut *order_by {
-        visit::expr(&mut term.expr, &nothing, &mut last)?;
-    }
-    if let Some(having) = group_by.as_mut().and_then(|group| group.having.as_mut()) {
-        visit::expr(having, &nothing, &mut last)?;
+    let sorted = order_by.iter_mut().map(|term| &mut *term.expr);
+    let having = group_by.as_mut().and_then(|it| it.having.as_deref_mut());
+    for expr in properties::shown(columns).chain(sorted).chain(having) {
+        visit::expr(expr, &nothing, &mut last)?;
     }
     let Some(aggregate) = last.0.pop() else {
         return Ok(());
     };
 
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
+    let scope = Scope::for_from(Some(from), outer);
     let is_grouped = group_by.as_ref().is_some_and(|it| !it.exprs.is_empty());
     let fallback = aggregate.filter.is_some().then(|| {
         let unfiltered = last.0.into_iter().rfind(|it| it.filter.is_none());
@@ -145,20 +138,17 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
             beside.grouped.push((**term).clone());
         }
     }
-    for column in &mut *columns {
-        if let ResultColumn::Expr(shown, _) = column {
-            visit::expr(shown, &scope, &mut beside)?;
-        }
+    for shown in properties::shown(columns) {
+        visit::expr(shown, &scope, &mut beside)?;
     }
     for term in &mut *order_by {
         if !is_of_result(contents::unwrapped(&mut term.expr), columns) {
             visit::expr(&mut term.expr, &scope, &mut beside)?;
         }
     }
-    if let Some(having) = group_by.as_mut().and_then(|group| group.having.as_mut()) {
-        visit::expr(having, &scope, &mut beside)?;
-    }
-    for term in properties::window_terms(window_clause) {
+    let having = group_by.as_mut().and_then(|it| it.having.as_deref_mut());
+    let windows = properties::window_terms(window_clause);
+    for term in having.into_iter().chain(windows) {
         visit::expr(term, &scope, &mut beside)?;
     }
     Ok(())
@@ -249,7 +239,7 @@ impl Visitor for BareColumns<'_> {
         if is_group_key(&found, &self.grouped, self.scope) {
             return Ok(Descend::No);
         }
-        let value = std::mem::replace(expr, Expr::Literal(Literal::Null));
+        let value = std::mem::take(expr);
         let affinity = found.affinity().unwrap_or(Affinity::None);
         *expr = like_column(self.call(value), affinity, collation);
         Ok(Descend::No)

@@ -10,13 +10,12 @@
 //! Conditions without a forward reference are not moved.
 
 use ferrolite_sql_syntax::ast::chains::{chain, terms};
-use ferrolite_sql_syntax::ast::scope::{Scope, Source};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{properties, row_values};
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, refuse};
+use ferrolite_sql_syntax::ast::{equivalence, from_clause, properties, row_values};
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Name, OneSelect, Operator, Select,
-    SelectTable, Stmt, Update,
+    Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Name, Operator, SelectTable, Stmt,
+    Update,
 };
 
 /// Whether some ON may refer to a later table. This test does not resolve names.
@@ -28,15 +27,9 @@ pub(crate) fn may_apply(from: &mut FromClause, scope: &Scope<'_>) -> Result<bool
     while let Some((last, rest)) = earlier.split_last_mut() {
         if let Some(JoinConstraint::On(condition)) = &mut last.constraint
             && !later.is_empty()
+            && mentions(condition, &later, scope)?
         {
-            let mut mentions = Mentions {
-                tables: &later,
-                found: false,
-            };
-            visit::expr(condition, scope, &mut mentions)?;
-            if mentions.found {
-                return Ok(true);
-            }
+            return Ok(true);
         }
         called(&last.table, &mut later);
         earlier = rest;
@@ -46,47 +39,22 @@ pub(crate) fn may_apply(from: &mut FromClause, scope: &Scope<'_>) -> Result<bool
 
 /// Collects the names by which conditions refer to a table in FROM.
 fn called<'t>(table: &'t SelectTable, names: &mut Vec<&'t Name>) {
-    let (name, alias) = match table {
-        SelectTable::Table(name, alias, _) | SelectTable::TableCall(name, _, alias) => {
-            (Some(&name.name), alias)
-        }
-        SelectTable::Select { alias, .. } => (None, alias),
-        SelectTable::Sub(from, None) => {
-            called(&from.select, names);
-            from.joins
-                .iter()
-                .for_each(|join| called(&join.table, names));
-            return;
-        }
-        SelectTable::Sub(_, alias) => (None, alias),
+    let SelectTable::Sub(from, None) = table else {
+        return names.extend(properties::called(table));
     };
-    names.extend(alias.as_ref().map(|alias| alias.name()).or(name));
+    called(&from.select, names);
+    from.joins.iter().for_each(|it| called(&it.table, names));
 }
 
 /// Looks for the names of tables, and for unqualified columns, which may belong to any table.
-struct Mentions<'t> {
-    tables: &'t [&'t Name],
-    found: bool,
-}
-
-impl Visitor for Mentions<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.found |= match expr {
-            Expr::Id(_) | Expr::Name(_) => true,
-            Expr::Qualified(table, _) | Expr::DoublyQualified(_, table, _) => {
-                let is_it = |later: &&Name| later.as_str().eq_ignore_ascii_case(table.as_str());
-                self.tables.iter().any(is_it)
-            }
-            _ => false,
-        };
-        Ok(if self.found {
-            Descend::No
-        } else {
-            Descend::Yes
-        })
-    }
+fn mentions(condition: &mut Expr, tables: &[&Name], scope: &Scope<'_>) -> Result<bool> {
+    let is_later = |table: &Name| {
+        let mut tables = tables.iter();
+        tables.any(|it| it.as_str().eq_ignore_ascii_case(table.as_str()))
+    };
+    visit::any(condition, scope, Mode::SYNTAX, |expr, _| {
+        equivalence::column(expr).is_some_and(|(table, _)| table.is_none_or(is_later))
+    })
 }
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
@@ -101,26 +69,13 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         target.add_target(tbl_name);
         move_conditions(from, where_clause, &target)?;
     }
-    visit::statement(stmt, scope, &mut OnForwardReference)
-}
-
-struct OnForwardReference;
-
-impl Visitor for OnForwardReference {
-    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+    visit::selects(stmt, scope, Mode::NAMES, |select, outer| {
         let scope = Scope::for_query(select, outer);
-        for part in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } = part
-            {
-                move_conditions(from, where_clause, &scope)?;
-            }
+        for (_, from, where_clause) in from_clause::arms(select) {
+            move_conditions(from, where_clause, &scope)?;
         }
         Ok(())
-    }
+    })
 }
 
 /// Moves conditions that name a later table from ON to WHERE.
@@ -132,14 +87,13 @@ fn move_conditions(
     if from.joins.len() < 2 {
         return Ok(());
     }
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
+    let scope = Scope::for_from(Some(from), outer);
     let is_right = |operator: &JoinOperator| has(operator, JoinType::RIGHT);
     let is_right = from.joins.iter().any(|join| is_right(&join.operator));
-    let mut known = width(&from.select);
+    let mut known = from_clause::width(&from.select);
     let mut moved = Vec::new();
     for join in &mut from.joins {
-        known += width(&join.table);
+        known += from_clause::width(&join.table);
         let Some(JoinConstraint::On(condition)) = &mut join.constraint else {
             continue;
         };
@@ -147,9 +101,7 @@ fn move_conditions(
             continue;
         }
         if is_right || has(&join.operator, JoinType::LEFT) {
-            return Err(LimboError::ParseError(
-                "ON clause references tables to its right".to_owned(),
-            ));
+            return refuse("ON clause references tables to its right");
         }
         let Some(JoinConstraint::On(condition)) = join.constraint.take() else {
             continue;
@@ -172,35 +124,10 @@ fn has(operator: &JoinOperator, kind: JoinType) -> bool {
     matches!(operator, JoinOperator::TypedJoin(Some(join)) if join.contains(kind))
 }
 
-/// Returns the number of sources that a table contributes to a [`Scope`].
-fn width(table: &SelectTable) -> usize {
-    match table {
-        SelectTable::Sub(from, None) => {
-            let joined = from.joins.iter().map(|join| width(&join.table));
-            width(&from.select) + joined.sum::<usize>()
-        }
-        _ => 1,
-    }
-}
-
 fn names_later(expr: &mut Expr, scope: &Scope<'_>, known: usize) -> Result<bool> {
-    let mut named = FindLaterColumn {
-        later: scope.sources.get(known..).unwrap_or_default(),
-        found: false,
-    };
-    visit::expr(expr, scope, &mut named)?;
-    Ok(named.found)
-}
-
-struct FindLaterColumn<'s> {
-    later: &'s [Source],
-    found: bool,
-}
-
-impl Visitor for FindLaterColumn<'_> {
-    const ALIASES_IN_ON: bool = true;
-
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+    let later = scope.sources.get(known..).unwrap_or_default();
+    let mut found = false;
+    visit::exprs(expr, scope, Mode::NAMES_IN_ON, |expr, scope| {
         // A result alias of a subquery hides the columns around that subquery.
         if let Expr::Id(name) | Expr::Name(name) = row_values::unwrapped(expr)
             && scope.means_alias(name.as_str())
@@ -208,14 +135,8 @@ impl Visitor for FindLaterColumn<'_> {
             return Ok(Descend::No);
         }
         let column = scope.column(expr);
-        self.found |= column.is_some_and(|column| {
-            let mut later = self.later.iter();
-            later.any(|later| std::ptr::eq(later, column.source))
-        });
-        Ok(if self.found {
-            Descend::No
-        } else {
-            Descend::Yes
-        })
-    }
+        found |= column.is_some_and(|column| later.iter().any(|it| column.is_of(it)));
+        Ok(Descend::unless(found))
+    })?;
+    Ok(found)
 }

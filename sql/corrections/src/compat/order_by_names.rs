@@ -7,10 +7,10 @@
 //!
 //! A whole term of ORDER BY, with or without COLLATE, refers to the alias. There the engine agrees with SQLite.
 
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::scope::{self, Scope, Source};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor, refuse};
 use ferrolite_sql_syntax::ast::{from_clause, properties};
-use limbo_core::LimboError;
 use turso_parser::ast::{
     As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, SortedColumn,
 };
@@ -56,9 +56,7 @@ impl Visitor for OrderByNames {
             return Ok(());
         }
         let around = Scope::for_query(select, outer);
-        properties::sorted_members(select).try_for_each(|(part, order_by)| {
-            self.one(part, order_by.unwrap_or(&mut Vec::new()), &around)
-        })
+        contents::arms(select).try_for_each(|(one, order_by)| self.one(one, order_by, &around))
     }
 }
 
@@ -89,51 +87,33 @@ impl OrderByNames {
             } = table
             {
                 self.named += 1;
-                *alias = Some(As::As(Name::exact(format!(
-                    "ferrolite_sorted_{}",
-                    self.named
-                ))));
+                let name = format!("ferrolite_sorted_{}", self.named);
+                *alias = Some(As::As(Name::exact(name)));
             }
         });
-        let mut scope = Scope::within(around);
-        scope.add_from(from);
-        let mut qualify = Qualify {
-            columns,
-            query: &scope,
-        };
-        let having = group_by.as_mut().and_then(|it| it.having.as_mut());
-        if let Some(having) = having {
-            visit::expr(having, &scope, &mut qualify)?;
-        }
-        for term in order_by {
-            if !matches!(properties::without_collation(&term.expr), Expr::Id(_)) {
-                visit::expr(&mut term.expr, &scope, &mut qualify)?;
-            }
-        }
-        Ok(())
+        let scope = Scope::for_from(Some(from), around);
+        let having = group_by.iter_mut().filter_map(|it| it.having.as_mut());
+        let terms = order_by.iter_mut().map(|term| &mut term.expr);
+        let terms = terms.filter(|it| !matches!(properties::without_collation(it), Expr::Id(_)));
+        let mut all = having.chain(terms);
+        all.try_for_each(|expr| qualify(expr, columns, &scope))
     }
 }
 
-struct Qualify<'c> {
-    columns: &'c [ResultColumn],
-    query: &'c Scope<'c>,
-}
-
-impl Visitor for Qualify<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+fn qualify(expr: &mut Expr, columns: &[ResultColumn], query: &Scope<'_>) -> Result {
+    visit::exprs(expr, query, Mode::NAMES, |expr, scope| {
         if let Expr::Id(name) = expr
-            && scope::aliased_in(self.columns, name.as_str()).is_some()
+            && scope::aliased_in(columns, name.as_str()).is_some()
             && let Some(found) = scope.find(None, name.as_str())
-            && found.depth == scope.depth_below(self.query)
+            && found.depth == scope.depth_below(query)
             && !found.source.name.is_empty()
         {
             if found.column.is_some() && scope.is_ambiguous(name.as_str()) {
-                let message = format!("ambiguous column name: {}", name.as_str());
-                return Err(LimboError::ParseError(message));
+                return refuse(format!("ambiguous column name: {}", name.as_str()));
             }
             let of =
                 |source: &Source| Expr::Qualified(Name::exact(source.name.clone()), name.clone());
-            *expr = match self.query.coalesced(name.as_str()) {
+            *expr = match query.coalesced(name.as_str()) {
                 Some(sources) => {
                     Expr::MergedColumn(sources.into_iter().map(of).map(Box::new).collect())
                 }
@@ -141,5 +121,5 @@ impl Visitor for Qualify<'_> {
             };
         }
         Ok(Descend::Yes)
-    }
+    })
 }

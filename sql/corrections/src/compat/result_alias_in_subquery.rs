@@ -14,56 +14,36 @@
 //! An alias is not inlined where its expression would change meaning: an aggregate would belong to the subquery, and so
 //! would a column whose table has the same name as a table there.
 
-use ferrolite_sql_syntax::ast::aggregates::contents::{is_aggregate, is_grouped};
-use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::aggregates::contents::{is_aggregate, is_grouped, is_window};
 use ferrolite_sql_syntax::ast::scope::{Scope, aliased_in, has_aliases};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::LimboError;
-use turso_parser::ast::{Expr, JoinConstraint, Literal, Name, OneSelect, ResultColumn, Select};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor, refuse};
+use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::edits::build;
+use turso_parser::ast::{Expr, JoinConstraint, OneSelect, ResultColumn, Select};
 
 pub(crate) struct ResultAliasInSubquery;
 
 /// Whether an ON of a query has a name that is also an alias of its result.
 pub(crate) fn may_be_in_on(select: &mut Select, scope: &Scope<'_>) -> Result<bool> {
     for member in properties::members(select).filter(|it| has_aliases(it)) {
-        let OneSelect::Select {
-            columns,
-            from: Some(from),
-            ..
-        } = member
-        else {
+        let Some((columns, from, _)) = from_clause::of_arm(member) else {
             continue;
         };
-        let mut uses = UsesAlias {
-            columns,
-            found: false,
-        };
+        let mut found = false;
         for join in &mut from.joins {
             if let Some(JoinConstraint::On(condition)) = &mut join.constraint {
-                visit::expr(condition, scope, &mut uses)?;
+                visit::all_exprs(&mut **condition, scope, Mode::SYNTAX, |expr, _| {
+                    if let Expr::Id(name) | Expr::Name(name) = expr {
+                        found |= aliased_in(columns, name.as_str()).is_some();
+                    }
+                })?;
             }
         }
-        if uses.found {
+        if found {
             return Ok(true);
         }
     }
     Ok(false)
-}
-
-struct UsesAlias<'c> {
-    columns: &'c [ResultColumn],
-    found: bool,
-}
-
-impl Visitor for UsesAlias<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        if let Expr::Id(name) | Expr::Name(name) = expr {
-            self.found |= aliased_in(self.columns, name.as_str()).is_some();
-        }
-        Ok(Descend::Yes)
-    }
 }
 
 impl Visitor for ResultAliasInSubquery {
@@ -78,7 +58,7 @@ impl Visitor for ResultAliasInSubquery {
     }
 
     fn filter(&mut self, condition: &mut Expr, scope: &Scope<'_>) -> Result {
-        visit::expr(condition, scope, &mut InlineOwnAliases(scope))
+        inline_own_aliases(condition, scope)
     }
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
@@ -108,8 +88,7 @@ fn number_group_terms(one: &mut OneSelect, outer: &Scope<'_>) {
     else {
         return;
     };
-    let mut scope = Scope::within(outer);
-    from.iter().for_each(|from| scope.add_from(from));
+    let mut scope = Scope::for_from(from.as_ref(), outer);
     scope.add_aliases(columns);
     for term in &mut group_by.exprs {
         let (Expr::Id(name) | Expr::Name(name)) = &**term else {
@@ -124,7 +103,7 @@ fn number_group_terms(one: &mut OneSelect, outer: &Scope<'_>) {
             && let Some(index) =
                 before_stars.position(|it| aliased_in(std::slice::from_ref(it), name).is_some())
         {
-            **term = Expr::Literal(Literal::Numeric((index + 1).to_string()));
+            **term = build::number(index + 1);
         }
     }
 }
@@ -147,10 +126,10 @@ fn put(expr: &mut Expr, named: &Expr, around: &Scope<'_>, to: &Scope<'_>) -> Res
     if moved.keeps_columns {
         *expr = in_place(named);
     } else if to.column(expr).is_some() {
-        return Err(LimboError::ParseError(format!(
+        return refuse(format!(
             "the result alias {expr} is not supported here, because an enclosing query has a column of that name; \
              rename the alias"
-        )));
+        ));
     }
     Ok(moved.keeps_columns)
 }
@@ -165,12 +144,10 @@ fn in_place(named: Expr) -> Expr {
 }
 
 /// Inlines a query's aliases in its own condition.
-struct InlineOwnAliases<'s>(&'s Scope<'s>);
-
-impl Visitor for InlineOwnAliases<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+fn inline_own_aliases(condition: &mut Expr, own: &Scope<'_>) -> Result {
+    visit::exprs(condition, own, Mode::NAMES, |expr, scope| {
         if let Expr::Id(name) | Expr::Name(name) = &*expr
-            && std::ptr::eq(scope, self.0)
+            && std::ptr::eq(scope, own)
             && scope.means_alias(name.as_str())
             && let Some((around, named)) = scope.aliased(name.as_str())
             && std::ptr::eq(around, scope)
@@ -179,16 +156,7 @@ impl Visitor for InlineOwnAliases<'_> {
             return Ok(Descend::No);
         }
         Ok(Descend::Yes)
-    }
-}
-
-fn has_window(expr: &Expr) -> bool {
-    match expr {
-        Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } => {
-            filter_over.over_clause.is_some()
-        }
-        _ => false,
-    }
+    })
 }
 
 /// Qualifies an expression that moves into a subquery.
@@ -202,7 +170,7 @@ struct MovedExpr<'s> {
 
 impl Visitor for MovedExpr<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        self.has_aggregate |= is_aggregate(expr) || has_window(expr);
+        self.has_aggregate |= is_aggregate(expr) || is_window(expr);
         let Some(found) = scope.column(expr) else {
             return Ok(Descend::Yes);
         };
@@ -218,10 +186,7 @@ impl Visitor for MovedExpr<'_> {
                 return Ok(Descend::No);
             }
             self.keeps_columns &= is_same(Some(table));
-            *expr = Expr::Qualified(
-                Name::exact(table.to_owned()),
-                Name::exact(column.to_owned()),
-            );
+            *expr = build::qualified(table, column);
         }
         Ok(Descend::No)
     }

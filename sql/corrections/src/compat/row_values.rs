@@ -20,17 +20,17 @@
 
 mod comparison_types;
 
-use ferrolite_sql_syntax::ast::properties::{ExprProperties, alone, bracketed, members};
+use ferrolite_sql_syntax::ast::properties::{ExprProperties, bracketed, members, select_value};
 use ferrolite_sql_syntax::ast::row_values::{may_be_row, unwrapped, width, written_width};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::upserts;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor, refuse};
+use ferrolite_sql_syntax::edits::build::{self, column};
 use limbo_core::LimboError;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    CommonTableExpr, Expr, FromClause, IndexedColumn, JoinOperator, JoinType, JoinedSelectTable,
-    Limit, Literal, Materialized, Name, OneSelect, Operator, QualifiedName, ResultColumn, Select,
-    SelectTable, Set, Stmt, UnaryOperator, With,
+    CommonTableExpr, Expr, JoinOperator, JoinType, Limit, Materialized, Name, OneSelect, Operator,
+    QualifiedName, ResultColumn, Select, SelectTable, Set, Stmt, UnaryOperator, With,
 };
 
 use super::queries::compound_subquery::{is_compound, nest_operand};
@@ -87,7 +87,7 @@ impl RowValues<'_> {
             return Ok(true);
         };
         if let Some(values) = only_row(query) {
-            let scalar = |value: &Expr| subquery(selecting(value.clone(), None));
+            let scalar = |value: &Expr| Box::new(build::scalar(value.clone()));
             *operand = Expr::Parenthesized(values.into_iter().map(scalar).collect());
             return Ok(true);
         }
@@ -97,8 +97,9 @@ impl RowValues<'_> {
         }
         let columns = (1..=width).map(|nth| {
             let (with, table) = self.first_row(query.clone(), width);
-            let query = selecting(Expr::Id(column(nth)), Some((table, None)));
-            subquery(Select { with, ..query })
+            let from = build::from_table(table);
+            let query = build::select([Expr::Id(column(nth))], Some(from), None);
+            Box::new(Expr::Subquery(Box::new(Select { with, ..query })))
         });
         *operand = Expr::Parenthesized(columns.collect());
         Ok(true)
@@ -109,17 +110,13 @@ impl RowValues<'_> {
         // VALUES takes no LIMIT.
         if members(&mut query).all(|member| matches!(member, OneSelect::Select { .. })) {
             query.limit.get_or_insert_with(|| Limit {
-                expr: Box::new(one()),
+                expr: Box::new(build::number(1)),
                 offset: None,
             });
         }
         self.tables += 1;
         let name = Name::exact(format!("ferrolite_row_{}", self.tables));
-        let columns = (1..=width).map(|nth| IndexedColumn {
-            col_name: column(nth),
-            collation_name: None,
-            order: None,
-        });
+        let columns = (1..=width).map(column).map(build::listed);
         let row = CommonTableExpr {
             tbl_name: name.clone(),
             columns: columns.collect(),
@@ -146,18 +143,11 @@ impl RowValues<'_> {
         let (with, row) = self.first_row((**query).clone(), width);
         let columns = (1..=width).map(|nth| Box::new(Expr::Id(column(nth))));
         **lhs = Expr::Parenthesized(columns.collect());
-        let anchor = SelectTable::Select {
-            select: selecting(one(), None),
-            alias: None,
-            lateral: false,
-        };
-        let join = JoinedSelectTable {
-            operator: JoinOperator::TypedJoin(Some(JoinType::LEFT | JoinType::OUTER)),
-            table: Box::new(row),
-            constraint: None,
-        };
-        let query = selecting(std::mem::take(expr), Some((anchor, Some(join))));
-        *expr = *subquery(Select { with, ..query });
+        let mut from = build::from_table(build::derived(select_value(build::number(1)), None));
+        let left = JoinOperator::TypedJoin(Some(JoinType::LEFT | JoinType::OUTER));
+        from.joins.push(build::join(left, Box::new(row)));
+        let query = build::select([std::mem::take(expr)], Some(from), None);
+        *expr = Expr::Subquery(Box::new(Select { with, ..query }));
     }
 
     /// Splits the operands of a comparison that are row subqueries. The engine accepts a volatile one as it is.
@@ -186,9 +176,7 @@ impl RowValues<'_> {
         if let Expr::Subquery(query) = &*set.expr
             && let Some(values) = written_width(query).filter(|values| *values != columns)
         {
-            return Err(LimboError::ParseError(format!(
-                "{columns} columns assigned {values} values"
-            )));
+            return refuse(format!("{columns} columns assigned {values} values"));
         }
         supported(self.split(&mut set.expr, columns)?, position)
     }
@@ -258,10 +246,10 @@ fn row_width(operand: &Expr, scope: &Scope<'_>) -> Option<usize> {
 fn supported(is_copied: bool, position: &str) -> Result {
     match is_copied {
         true => Ok(()),
-        false => Err(LimboError::ParseError(format!(
+        false => refuse(format!(
             "a row value {position} is not supported if it calls a nondeterministic function such as random(); \
              compute it in a separate statement"
-        ))),
+        )),
     }
 }
 
@@ -297,31 +285,4 @@ fn only_row(query: &Select) -> Option<Vec<&Expr>> {
         }
         _ => None,
     }
-}
-
-/// Returns the name of a column of a row's table, counted from 1.
-fn column(nth: usize) -> Name {
-    Name::exact(format!("ferrolite_{nth}"))
-}
-
-fn one() -> Expr {
-    Expr::Literal(Literal::Numeric("1".to_owned()))
-}
-
-fn selecting(value: Expr, from: Option<(SelectTable, Option<JoinedSelectTable>)>) -> Select {
-    alone(OneSelect::Select {
-        distinctness: None,
-        columns: vec![ResultColumn::Expr(Box::new(value), None)],
-        from: from.map(|(table, join)| FromClause {
-            select: Box::new(table),
-            joins: join.into_iter().collect(),
-        }),
-        where_clause: None,
-        group_by: None,
-        window_clause: Vec::new(),
-    })
-}
-
-fn subquery(query: Select) -> Box<Expr> {
-    Box::new(Expr::Subquery(Box::new(query)))
 }

@@ -15,13 +15,16 @@
 //! for terms that an index serves. It accepts RAISE there only as an operand, so that gets a unary plus.
 
 use ferrolite_sql_functions as functions;
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::chains::{chain, terms};
+use ferrolite_sql_syntax::ast::patterns::is_one_of;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
+use ferrolite_sql_syntax::edits::build;
 use turso_parser::ast::{
-    Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, LikeOperator, Literal, OneSelect,
-    Operator, Select, Stmt, UnaryOperator, Update,
+    Expr, FromClause, JoinConstraint, LikeOperator, Literal, OneSelect, Operator, Select, Stmt,
+    UnaryOperator,
 };
 
 /// Whether an expression itself, apart from its operands, fails with an error for some values.
@@ -43,10 +46,8 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     match stmt {
-        Stmt::Update(Update {
-            from, where_clause, ..
-        }) => {
-            conditions(from.as_mut(), where_clause.as_deref_mut(), scope)?;
+        Stmt::Update(it) => {
+            conditions(it.from.as_mut(), it.where_clause.as_deref_mut(), scope)?;
         }
         Stmt::Delete { where_clause, .. } => {
             conditions(None, where_clause.as_deref_mut(), scope)?;
@@ -69,10 +70,8 @@ impl Visitor for ShortCircuit {
         for condition in branch_conditions(expr) {
             guard(condition, scope)?;
         }
-        if let Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } =
-            expr
-        {
-            filter(filter_over, scope)?;
+        if let Some(condition) = filter(expr) {
+            guard(condition, scope)?;
         }
         Ok(Descend::Yes)
     }
@@ -93,11 +92,7 @@ impl Visitor for ShortCircuit {
                 continue;
             };
             conditions(from.as_mut(), where_clause.as_deref_mut(), outer)?;
-            if let Some(GroupBy {
-                having: Some(having),
-                ..
-            }) = group_by
-            {
+            if let Some(having) = group_by.as_mut().and_then(|it| it.having.as_mut()) {
                 below_not(having, outer)?;
             }
         }
@@ -116,21 +111,20 @@ pub(crate) fn branch_conditions(expr: &mut Expr) -> Vec<&mut Expr> {
             .iter_mut()
             .map(|(when, _)| &mut **when)
             .collect(),
-        Expr::FunctionCall { name, args, .. }
-            if ["iif", "if"]
-                .iter()
-                .any(|it| name.as_str().eq_ignore_ascii_case(it)) =>
-        {
+        Expr::FunctionCall { name, args, .. } if is_one_of(name.as_str(), &["iif", "if"]) => {
             args.iter_mut().take(1).map(|it| &mut **it).collect()
         }
         _ => Vec::new(),
     }
 }
 
-fn filter(tail: &mut FunctionTail, scope: &Scope<'_>) -> Result {
-    match &mut tail.filter_clause {
-        Some(condition) => guard(condition, scope),
-        None => Ok(()),
+/// Returns the FILTER of a call.
+pub(crate) fn filter(expr: &mut Expr) -> Option<&mut Expr> {
+    match expr {
+        Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } => {
+            filter_over.filter_clause.as_deref_mut()
+        }
+        _ => None,
     }
 }
 
@@ -190,7 +184,7 @@ pub(crate) fn guard_operands(condition: &mut Expr, scope: &Scope<'_>, needs_guar
             if !needs_guard(negated, scope)? {
                 return Ok(());
             }
-            let negated = std::mem::replace(&mut **negated, Expr::Literal(Literal::Null));
+            let negated = std::mem::take(&mut **negated);
             let not = |term| Expr::Unary(UnaryOperator::Not, Box::new(bracketed(term)));
             let terms = terms(negated, operator).into_iter().map(not).collect();
             let other = match operator {
@@ -244,7 +238,7 @@ fn in_order(condition: &mut Expr, scope: &Scope<'_>, needs_guard: Test) -> Resul
     if !needs_guard(condition, scope)? {
         return Ok(());
     }
-    let whole = std::mem::replace(condition, Expr::Literal(Literal::Null));
+    let whole = std::mem::take(condition);
     // Operands that may be evaluated together.
     let mut together: Vec<Vec<Expr>> = Vec::new();
     for mut term in terms(whole, operator) {
@@ -259,14 +253,13 @@ fn in_order(condition: &mut Expr, scope: &Scope<'_>, needs_guard: Test) -> Resul
         .into_iter()
         .filter_map(|terms| chain(terms, operator));
     let last = steps.next_back();
-    let number = |number: &str| Box::new(Expr::Literal(Literal::Numeric(number.to_owned())));
     let step = |step| match operator {
         Operator::And => {
             let truth = Box::new(Expr::Literal(Literal::True));
             let is_not = Expr::Binary(Box::new(bracketed(step)), Operator::IsNot, truth);
-            (Box::new(is_not), number("0"))
+            (Box::new(is_not), Box::new(build::number(0)))
         }
-        _ => (Box::new(step), number("1")),
+        _ => (Box::new(step), Box::new(build::number(1))),
     };
     let when_then_pairs: Vec<_> = steps.map(step).collect();
     *condition = match (when_then_pairs.is_empty(), last) {
@@ -289,22 +282,7 @@ fn bracketed(expr: Expr) -> Expr {
 
 /// Whether any part of an expression can fail. A subquery may, and it also takes time.
 fn fails(expr: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
-    let mut found = Fails(false);
-    visit::expr(expr, scope, &mut found)?;
-    Ok(found.0)
-}
-
-struct Fails(bool);
-
-impl Visitor for Fails {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.0 |= can_fail(expr)
-            || matches!(
-                expr,
-                Expr::Exists(_) | Expr::Subquery(_) | Expr::InSelect { .. }
-            );
-        Ok(if self.0 { Descend::No } else { Descend::Yes })
-    }
+    visit::any(expr, scope, Mode::SYNTAX, |expr, _| {
+        can_fail(expr) || contents::is_subquery(expr)
+    })
 }

@@ -11,15 +11,17 @@
 //! JOIN. The rule therefore applies to every nested query. The names that a client sees are in the statement's
 //! [description](ferrolite_sql_syntax::ast::description).
 
+use ferrolite_sql_syntax::ast::from_clause::{self, update_from};
 use ferrolite_sql_syntax::ast::naming::{self, without_hints, written, written_word};
+use ferrolite_sql_syntax::ast::patterns::is_one_of;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use ferrolite_sql_syntax::ast::{description, from_clause, properties};
+use ferrolite_sql_syntax::ast::{description, properties};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    As, CompoundOperator, CompoundSelect, Expr, Name, OneSelect, ResultColumn, Select, SelectTable,
-    Stmt, Update, With,
+    As, CompoundOperator, CompoundSelect, Expr, FromClause, Name, OneSelect, ResultColumn, Select,
+    SelectTable, Stmt, With,
 };
 
 use super::queries::aliasing;
@@ -46,22 +48,13 @@ pub(crate) fn prepare_for_printing(stmt: &mut Stmt, outer: &Scope<'_>) -> Result
 }
 
 fn name_all(stmt: &mut Stmt, outer: &Scope<'_>, mut names: SubqueryColumnNames) -> Result<bool> {
-    if !matches!(stmt, Stmt::Select(_)) {
-        let mut scope = Scope::within(outer);
-        if let Some(Some(with)) = properties::with_of(stmt) {
-            scope.define(with);
-            names.name_ctes(with, &scope)?;
-        }
-        if let Stmt::Update(Update {
-            from: Some(from), ..
-        }) = stmt
-        {
-            let mut named = Ok(());
-            from_clause::tables(from, &mut |table| {
-                names.name_table(table, &scope, &mut named)
-            });
-            named?;
-        }
+    let mut scope = Scope::within(outer);
+    if let Some(Some(with)) = properties::with_of(stmt) {
+        scope.define(with);
+        names.name_ctes(with, &scope)?;
+    }
+    if let Some(from) = update_from(stmt) {
+        names.name_tables(from, &scope)?;
     }
     visit::statement(stmt, outer, &mut names)?;
     Ok(names.has_changed)
@@ -81,13 +74,7 @@ impl Visitor for SubqueryColumnNames {
         if let Some(with) = &mut select.with {
             self.name_ctes(with, &scope)?;
         }
-        let mut named = Ok(());
-        for from in from_clause::froms(select) {
-            from_clause::tables(from, &mut |table| {
-                self.name_table(table, &scope, &mut named)
-            });
-        }
-        named
+        from_clause::froms(select).try_for_each(|from| self.name_tables(from, &scope))
     }
 }
 
@@ -97,10 +84,11 @@ impl SubqueryColumnNames {
         unlisted.try_for_each(|cte| self.name(&mut cte.select, scope))
     }
 
-    fn name_table(&mut self, table: &mut SelectTable, scope: &Scope<'_>, result: &mut Result) {
-        if let (SelectTable::Select { select, .. }, Ok(())) = (table, &result) {
-            *result = self.name(select, scope);
-        }
+    fn name_tables(&mut self, from: &mut FromClause, scope: &Scope<'_>) -> Result {
+        from_clause::try_tables(from, |table| match table {
+            SelectTable::Select { select, .. } => self.name(select, scope),
+            _ => Ok(()),
+        })
     }
 
     fn name(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
@@ -121,7 +109,7 @@ impl SubqueryColumnNames {
             let needs_alias = match expr {
                 _ if self.includes_expressions && written(expr).is_none() => true,
                 Expr::Collate(..) => written_word(expr).is_some(),
-                Expr::Qualified(table, _) if is_trigger_row(table) => true,
+                Expr::Qualified(table, _) if is_one_of(table.as_str(), &["new", "old"]) => true,
                 _ => written(expr).is_some_and(|name| is_nested_join || is_rowid(name.as_str())),
             };
             self.has_changed |= needs_alias;
@@ -200,9 +188,4 @@ fn remove_parentheses(expr: &mut Expr) -> bool {
         *expr = unwrapped(expr).clone();
     }
     has_some
-}
-
-fn is_trigger_row(table: &Name) -> bool {
-    let mut rows = ["new", "old"].into_iter();
-    rows.any(|row| row.eq_ignore_ascii_case(table.as_str()))
 }

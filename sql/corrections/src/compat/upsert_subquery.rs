@@ -21,21 +21,22 @@ use std::sync::Arc;
 
 use ferrolite_sql_runtime::context::{self, SessionContext};
 use ferrolite_sql_runtime::engine::subquery::{FUNCTION, IS_RUNNING, UNCORRELATED};
-use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::patterns::{is_column, is_literal_or_parameter};
-use ferrolite_sql_syntax::ast::properties::select_value;
+use ferrolite_sql_syntax::ast::properties::{self, select_value};
 use ferrolite_sql_syntax::ast::row_values::{unwrapped, values};
 use ferrolite_sql_syntax::ast::scope::{ROWID, Scope, Source};
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor, refuse};
+use ferrolite_sql_syntax::ast::{from_clause, upserts};
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_text::literal;
 use limbo_core::{Connection, LimboError, Statement, StepResult, Value};
 use turso_parser::ast::{
-    As, Expr, FromClause, FunctionTail, InsertBody, Literal, Name, OneSelect, Operator,
-    QualifiedName, ResultColumn, Select, SelectTable, Stmt, Upsert, UpsertDo, Variable, With,
+    As, Expr, InsertBody, Literal, Name, OneSelect, Operator, QualifiedName, ResultColumn, Select,
+    SelectTable, Stmt, Variable, With,
 };
 
-use super::expand_views::QualifyTables;
+use super::expand_views::qualifying;
 
 /// Whether a statement is an upsert.
 pub(crate) fn may_apply(stmt: &Stmt) -> bool {
@@ -56,7 +57,7 @@ pub(crate) fn rewrite(
     main_only: bool,
     repeats_returning: bool,
 ) -> Result {
-    let is_one_row = !ferrolite_sql_syntax::ast::upserts::may_update_several(stmt);
+    let is_one_row = !upserts::may_update_several(stmt);
     if may_apply(stmt) {
         super::subquery_column_names::prepare_for_printing(stmt, scope)?;
     }
@@ -70,7 +71,7 @@ pub(crate) fn rewrite(
     else {
         return Ok(());
     };
-    if ferrolite_sql_syntax::ast::upserts::updates(upsert.as_deref()) {
+    if upserts::updates(upsert.as_deref()) {
         // RETURNING knows the table by its name, not by its alias.
         let mut row = Scope::within(scope);
         let table = QualifiedName {
@@ -85,7 +86,7 @@ pub(crate) fn rewrite(
             repeats_target: repeats_returning,
             is_one_row,
         };
-        for expr in ferrolite_sql_syntax::ast::properties::shown(returning) {
+        for expr in properties::shown(returning) {
             visit::expr(expr, &row, &mut replace)?;
         }
     }
@@ -106,31 +107,11 @@ pub(crate) fn rewrite(
         repeats_target: false,
         is_one_row,
     };
-    let mut next = upsert.as_deref_mut();
-    while let Some(Upsert {
-        do_clause,
-        next: further,
-        ..
-    }) = next
-    {
-        if let UpsertDo::Set { sets, where_clause } = do_clause {
-            let sets = sets.iter_mut().map(|set| &mut *set.expr);
-            for expr in sets.chain(where_clause.as_deref_mut()) {
-                if main_only {
-                    let is_taken = |_: &str| true;
-                    visit::expr(
-                        expr,
-                        &row,
-                        &mut QualifyTables {
-                            is_taken,
-                            main_only,
-                        },
-                    )?;
-                }
-                visit::expr(expr, &row, &mut replace)?;
-            }
+    for expr in upserts::update_exprs(upsert.as_deref_mut()) {
+        if main_only {
+            visit::expr(expr, &row, &mut qualifying(|_| true, main_only))?;
         }
-        next = further.as_deref_mut();
+        visit::expr(expr, &row, &mut replace)?;
     }
     Ok(())
 }
@@ -269,47 +250,32 @@ fn within(with: Option<&With>, query: Select) -> Select {
 
 /// Builds `SELECT (query) FROM table WHERE condition`.
 fn on_row(query: Select, table: &QualifiedName, condition: Expr) -> Select {
-    let mut outer = select_value(Expr::Subquery(Box::new(query)));
-    if let OneSelect::Select {
-        from, where_clause, ..
-    } = &mut outer.body.select
-    {
-        let mut name = table.clone();
-        let alias = name.alias.take().map(As::As);
-        *from = Some(FromClause {
-            select: Box::new(SelectTable::Table(name, alias, None)),
-            joins: Vec::new(),
-        });
-        *where_clause = Some(Box::new(condition));
-    }
-    outer
+    let mut name = table.clone();
+    let alias = name.alias.take().map(As::As);
+    let from = build::from_table(SelectTable::Table(name, alias, None));
+    let value = Expr::Subquery(Box::new(query));
+    build::select([value], Some(from), Some(Box::new(condition)))
 }
 
 /// Whether a query uses a common table expression that reads a table. SQLite may compute it once for the statement.
 fn has_cte_of(query: &mut Select, table: &QualifiedName, scope: &Scope<'_>) -> Result<bool> {
-    struct Search<'a>(&'a Name, bool);
-    impl Visitor for Search<'_> {
-        const NEEDS_NAMES: bool = false;
-
-        fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-            let Some(mut with) = select.with.take() else {
-                return Ok(());
-            };
-            let mut read = TableReferences::within(select, outer.schema)?;
-            let own = read.of(self.0);
-            for cte in with.ctes.iter_mut().rev() {
-                if read.of(&cte.tbl_name) > 0 {
-                    read.add(&mut cte.select, outer.schema)?;
-                }
+    let mut found = false;
+    visit::selects(query, scope, Mode::SYNTAX, |select, outer| {
+        let Some(mut with) = select.with.take() else {
+            return Ok(());
+        };
+        let mut read = TableReferences::within(select, outer.schema)?;
+        let own = read.of(&table.name);
+        for cte in with.ctes.iter_mut().rev() {
+            if read.of(&cte.tbl_name) > 0 {
+                read.add(&mut cte.select, outer.schema)?;
             }
-            self.1 |= read.of(self.0) > own;
-            select.with = Some(with);
-            Ok(())
         }
-    }
-    let mut search = Search(&table.name, false);
-    visit::select(query, scope, &mut search)?;
-    Ok(search.1)
+        found |= read.of(&table.name) > own;
+        select.with = Some(with);
+        Ok(())
+    })?;
+    Ok(found)
 }
 
 fn call(mut query: Select, clause: &ReplaceSubqueries<'_>, scope: &Scope<'_>) -> Result<Expr> {
@@ -318,11 +284,11 @@ fn call(mut query: Select, clause: &ReplaceSubqueries<'_>, scope: &Scope<'_>) ->
     let mut names = ROWID.into_iter();
     let rowid = names.find(|name| target.is_some_and(|it| it.position(name).is_none()));
     if clause.is_returning && !clause.is_one_row && has_cte_of(&mut query, table, scope)? {
-        return Err(LimboError::ParseError(format!(
+        return refuse(format!(
             "the RETURNING clause of a multi-row upsert cannot use a common table expression that reads {}: upsert \
              one row at a time, or run the query afterwards",
             table.name.as_str()
-        )));
+        ));
     }
     let mut given = Parameterize {
         around: scope,
@@ -334,15 +300,8 @@ fn call(mut query: Select, clause: &ReplaceSubqueries<'_>, scope: &Scope<'_>) ->
     };
     visit::select(&mut query, scope, &mut given)?;
     if let Some(rowid) = rowid.filter(|_| given.reads_target) {
-        let rowid = Expr::Qualified(
-            Name::exact(table.identifier()),
-            Name::exact(rowid.to_owned()),
-        );
-        let is_row = Expr::Binary(
-            Box::new(rowid.clone()),
-            Operator::Equals,
-            Box::new(given.parameter(&rowid)),
-        );
+        let rowid = build::qualified(&table.identifier(), rowid);
+        let is_row = Expr::binary(rowid.clone(), Operator::Equals, given.parameter(&rowid));
         query = on_row(query, table, is_row);
     } else if let Some(rowid) = rowid {
         // The query ignores this argument. The engine would run a call with only constants before the first row.
@@ -357,17 +316,7 @@ fn call(mut query: Select, clause: &ReplaceSubqueries<'_>, scope: &Scope<'_>) ->
     };
     let text = Expr::Literal(Literal::String(literal::text(&query.to_string())));
     let arguments = std::iter::once(text).chain(given.arguments);
-    Ok(Expr::FunctionCall {
-        name: Name::exact(function.to_owned()),
-        distinctness: None,
-        args: arguments.map(Box::new).collect(),
-        order_by: Vec::new(),
-        within_group: Vec::new(),
-        filter_over: FunctionTail {
-            filter_clause: None,
-            over_clause: None,
-        },
-    })
+    Ok(ferrolite_sql_functions::expr(function, arguments.collect()))
 }
 
 /// Turns the outer columns and the statement's parameters in a query into parameters of that query.
@@ -422,11 +371,9 @@ impl Visitor for Parameterize<'_> {
         let Some(changed) = self.changed else {
             return Ok(());
         };
-        for from in from_clause::froms(select) {
-            from_clause::tables(from, &mut |table| {
-                self.is_correlated |= matches!(table, SelectTable::Table(it, ..) if it.name.as_str().eq_ignore_ascii_case(changed.as_str()));
-            });
-        }
+        from_clause::each_name(select, |it| {
+            self.is_correlated |= it.name.as_str().eq_ignore_ascii_case(changed.as_str());
+        });
         Ok(())
     }
 }

@@ -7,8 +7,7 @@
 //!
 //! The engine accepts only `main` in lowercase.
 
-use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use turso_parser::ast::{Expr, Literal, Stmt};
 
 pub fn rewrite(stmt: &mut Stmt) -> Result {
@@ -21,7 +20,7 @@ pub fn rewrite(stmt: &mut Stmt) -> Result {
             *into = Some(Box::new(Expr::Literal(Literal::Null)));
             Ok(())
         }
-        Some(name) => Err(LimboError::ParseError(format!("unknown database {name}"))),
+        Some(name) => refuse(format!("unknown database {name}")),
         None => Ok(()),
     }
 }

@@ -4,6 +4,7 @@
 
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_syntax::edits::nesting::unique_names;
 use limbo_core::schema::{Schema, View};
 use turso_parser::ast::{
@@ -21,10 +22,7 @@ pub struct ViewColumn {
 
 /// Returns the columns of a view. `schema` is the visible schema, and `database` qualifies the view.
 pub fn of(schema: &Schema, database: &str, view: &View) -> Vec<ViewColumn> {
-    let name = QualifiedName::fullname(
-        Name::exact(database.to_owned()),
-        Name::exact(view.name.clone()),
-    );
+    let name = build::full_name(database, &view.name);
     derived(schema, name).unwrap_or_else(|| {
         let listed = view.columns.iter().map(|column| ViewColumn {
             name: column.name.clone().unwrap_or_default(),
@@ -60,13 +58,10 @@ fn derived(schema: &Schema, view: QualifiedName) -> Option<Vec<ViewColumn>> {
 
 /// Returns the collations of a query's result columns, which its first arm determines.
 fn collations(select: &Select, outer: &Scope<'_>) -> Vec<Option<String>> {
-    let OneSelect::Select { columns, from, .. } = &select.body.select else {
+    let OneSelect::Select { columns, .. } = &select.body.select else {
         return Vec::new();
     };
-    let mut scope = Scope::for_query(select, outer);
-    if let Some(from) = from {
-        scope.add_from(from);
-    }
+    let scope = Scope::for_first_arm(select, outer);
     let columns = columns.iter().flat_map(|column| match column {
         ResultColumn::Star => scope.starred(None),
         ResultColumn::TableStar(table) => scope.starred(Some(table)),

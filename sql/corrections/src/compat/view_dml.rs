@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
-use ferrolite_sql_syntax::ast::properties::ExprProperties;
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor, refuse};
+use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::{Schema, Trigger, View};
 use turso_parser::ast::{
-    As, Expr, FromClause, InsertBody, JoinOperator, JoinedSelectTable, Name, OneSelect,
-    QualifiedName, ResultColumn, Select, SelectTable, Set, Stmt, TriggerEvent, Update,
+    As, Expr, FromClause, InsertBody, Name, OneSelect, QualifiedName, ResultColumn, Select,
+    SelectTable, Set, Stmt, TriggerEvent, Update,
 };
 
-use super::instead_of_triggers::{self, Event, select};
+use super::instead_of_triggers::{self, Event};
 use super::view_columns::{self, ViewColumn, position};
 
 /// The view that a statement changes, with its alias in the statement.
@@ -31,22 +31,24 @@ struct Target {
 }
 
 impl Target {
-    /// Returns `None` if the target is a table, or a view without a trigger for the event.
+    /// Fails if the view has no trigger for the event.
     fn of(
+        view: Arc<View>,
         schema: &Schema,
         temporary: Option<&Schema>,
         visible: &Schema,
-        name: &Name,
         alias: Option<Name>,
         event: Event,
-    ) -> Option<Self> {
-        let view = schema.get_view(MAIN, name.as_str())?;
+    ) -> Result<Self> {
         let mut triggers = instead_of_triggers::triggers(schema, &view, event);
         if let Some(own) = temporary.filter(|own| !temporary::defines(own, &view.name)) {
             triggers.extend(instead_of_triggers::triggers(own, &view, event));
         }
+        if triggers.is_empty() {
+            return no_trigger(&view);
+        }
         let database = temporary::database_of(schema);
-        (!triggers.is_empty()).then(|| Self {
+        Ok(Self {
             table: Name::exact(event.stand_in(&view.name)),
             columns: view_columns::of(visible, database, &view),
             database,
@@ -57,10 +59,8 @@ impl Target {
     }
 
     fn column(&self, name: &str) -> Expr {
-        let table = match &self.alias {
-            Some(alias) => alias.clone(),
-            None => Name::exact(self.view.name.clone()),
-        };
+        let own = || Name::exact(self.view.name.clone());
+        let table = self.alias.clone().unwrap_or_else(own);
         Expr::Qualified(table, Name::exact(name.to_owned()))
     }
 
@@ -77,35 +77,13 @@ impl Target {
         filter: Option<Box<Expr>>,
     ) -> Select {
         // A temporary table may have the same name.
-        let name = QualifiedName::fullname(
-            Name::exact(self.database.to_owned()),
-            Name::exact(self.view.name.clone()),
-        );
-        let mut from = FromClause {
-            select: Box::new(SelectTable::Table(
-                name,
-                self.alias.clone().map(As::As),
-                None,
-            )),
-            joins: Vec::new(),
-        };
-        if let Some(FromClause {
-            select: table,
-            joins,
-        }) = further
-        {
-            from.joins.push(JoinedSelectTable {
-                operator: JoinOperator::Comma,
-                table,
-                constraint: None,
-            });
-            from.joins.extend(joins);
+        let name = build::full_name(self.database, &self.view.name);
+        let alias = self.alias.clone().map(As::As);
+        let mut from = build::from_table(SelectTable::Table(name, alias, None));
+        if let Some(further) = further {
+            from.joins = properties::flatten_joins(further);
         }
-        select(shown, Some(from), filter)
-    }
-
-    fn deleted(&self, filter: Option<Box<Expr>>) -> Select {
-        self.rows(self.old(), None, filter)
+        build::select(shown, Some(from), filter)
     }
 
     fn updated(
@@ -129,7 +107,7 @@ impl Target {
                 Some(position) => assigned.push(position),
                 // SQLite ignores it.
                 None if is_rowid(name.as_str()) => {}
-                None => return Err(refusal(format!("no such column: {}", name.as_str()))),
+                None => return refuse(format!("no such column: {}", name.as_str())),
             }
         }
         let fires_trigger = |trigger: &Arc<Trigger>| match &trigger.event {
@@ -137,7 +115,7 @@ impl Target {
             _ => true,
         };
         if !self.triggers.iter().any(fires_trigger) {
-            return Err(no_trigger(&self.view));
+            return no_trigger(&self.view);
         }
         let mut shown = vec![instead_of_triggers::assigned(assigned)];
         shown.extend(self.old());
@@ -157,9 +135,9 @@ impl Target {
             OneSelect::Values(rows) if named.is_empty() => {
                 let wrong = rows.iter().map(Vec::len).find(|count| *count != wanted);
                 wrong.map_or(Ok(()), |count| {
-                    Err(refusal(format!(
+                    refuse(format!(
                         "table {view} has {wanted} columns but {count} values were supplied"
-                    )))
+                    ))
                 })
             }
             _ => Ok(()),
@@ -173,7 +151,7 @@ impl Target {
             None if is_rowid(name.as_str()) => Ok(name.clone()),
             None => {
                 let (view, name) = (&self.view.name, name.as_str());
-                Err(refusal(format!("table {view} has no column named {name}")))
+                refuse(format!("table {view} has no column named {name}"))
             }
         };
         named.iter().map(own).collect()
@@ -207,9 +185,7 @@ impl Target {
         *returning = expanded.collect();
         for column in returning {
             let ResultColumn::Expr(expr, alias) = column else {
-                return Err(refusal(
-                    "RETURNING may not use \"TABLE.*\" wildcards".to_owned(),
-                ));
+                return refuse("RETURNING may not use \"TABLE.*\" wildcards");
             };
             if !alias.as_ref().is_some_and(As::is_explicit)
                 && let Some(found) = scope.column(expr)
@@ -240,7 +216,7 @@ impl Visitor for MapReturning<'_> {
             }
             // The engine would find the rowid of the stand-in table.
             if is_rowid(name) && scope.lacks(name) {
-                return Err(refusal(format!("no such column: {name}")));
+                return refuse(format!("no such column: {name}"));
             }
         }
         let found = scope.column(expr).filter(|it| self.view.has(it.source));
@@ -253,12 +229,8 @@ impl Visitor for MapReturning<'_> {
     }
 }
 
-fn refusal(message: String) -> LimboError {
-    LimboError::ParseError(message)
-}
-
-fn no_trigger(view: &View) -> LimboError {
-    refusal(format!("cannot modify {} because it is a view", view.name))
+fn no_trigger<T>(view: &View) -> Result<T> {
+    refuse(format!("cannot modify {} because it is a view", view.name))
 }
 
 /// Returns the value that an assignment gives to its `nth` column.
@@ -273,7 +245,7 @@ pub(crate) fn value(set: &Set, nth: usize) -> Result<Expr> {
         return Ok((**value).clone());
     }
     let count = set.col_names.len();
-    Err(refusal(format!("{count} columns assigned 1 values")))
+    refuse(format!("{count} columns assigned 1 values"))
 }
 
 /// Rejects an aggregate or a window function in SET, which would be valid in the query for the affected rows.
@@ -281,9 +253,7 @@ pub(crate) fn check_assignments(update: &mut Update, schema: &Schema) -> Result 
     let values = update.sets.iter_mut().map(|set| &mut *set.expr);
     let found = ExprProperties::at(values, schema)?;
     match update.from.is_none() && !found.queries && (found.aggregates || found.windows) {
-        true => Err(refusal(
-            "misuse of aggregate or window function in SET".to_owned(),
-        )),
+        true => refuse("misuse of aggregate or window function in SET"),
         false => Ok(()),
     }
 }
@@ -320,26 +290,15 @@ pub(crate) fn rewrite(
     let Some(view) = schema.get_view(MAIN, name.name.as_str()) else {
         return Ok(false);
     };
-    let Some(target) = Target::of(
-        schema,
-        temporary,
-        scope.schema,
-        &name.name,
-        name.alias.clone(),
-        event,
-    ) else {
-        return Err(no_trigger(&view));
-    };
+    let alias = name.alias.clone();
+    let target = Target::of(view, schema, temporary, scope.schema, alias, event)?;
     let returns = !returning.is_empty();
     if returns {
-        let mut scope = Scope::within(scope);
-        if let Some(with) = with {
-            scope.define(with);
-        }
+        let scope = Scope::for_with(with.as_ref(), scope);
         target.map_returning(returning, event, &scope)?;
     }
     let table = QualifiedName::single(target.table.clone());
-    let (with, or_conflict, select, returning) = match stmt {
+    let (or_conflict, select) = match stmt {
         Stmt::Insert {
             tbl_name,
             columns,
@@ -347,7 +306,7 @@ pub(crate) fn rewrite(
             ..
         } => {
             if matches!(body, InsertBody::Select(_, Some(_))) {
-                return Err(refusal("cannot UPSERT a view".to_owned()));
+                return refuse("cannot UPSERT a view");
             }
             if let InsertBody::Select(query, None) = body {
                 target.check_count(columns, query)?;
@@ -360,34 +319,21 @@ pub(crate) fn rewrite(
             check_assignments(update, scope.schema)?;
             super::row_values::split_view_assignments(&mut update.sets, scope.schema)?;
             let (from, filter) = (update.from.take(), update.where_clause.take());
-            let select = target.updated(&update.sets, from, filter)?;
-            (
-                update.with.take(),
-                update.or_conflict,
-                select,
-                &mut update.returning,
-            )
+            let rows = target.updated(&update.sets, from, filter)?;
+            (update.or_conflict, rows)
         }
-        Stmt::Delete {
-            with,
-            where_clause,
-            returning,
-            ..
-        } => (
-            with.take(),
-            None,
-            target.deleted(where_clause.take()),
-            returning,
-        ),
+        Stmt::Delete { where_clause, .. } => {
+            (None, target.rows(target.old(), None, where_clause.take()))
+        }
         _ => return Ok(false),
     };
     *stmt = Stmt::Insert {
-        with,
+        with: properties::with_of(stmt).and_then(Option::take),
         or_conflict,
         tbl_name: table,
         columns: Vec::new(),
         body: InsertBody::Select(select, None),
-        returning: std::mem::take(returning),
+        returning: properties::returning(stmt).map_or_else(Vec::new, std::mem::take),
     };
     Ok(returns)
 }

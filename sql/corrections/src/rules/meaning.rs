@@ -74,13 +74,13 @@ pub(super) const EXPRESSIONS: &[Rule<Rewrite<'static>>] = &[
         name: "trigger_rowid_affinity",
         kind: Workaround,
         applies: |it| !it.scope.sources.is_empty(),
-        apply: |it| it.visit(triggers::rowid_affinity::RowidAffinity),
+        apply: |it| triggers::rowid_affinity::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "case_affinity",
         kind: Workaround,
         applies: |it| it.own.case_affinity,
-        apply: |it| it.visit(case_affinity::CaseAffinity),
+        apply: |it| case_affinity::rewrite(it.stmt, it.scope),
     },
     // Before `on_forward_reference`, which must see the tables behind an alias in ON, and before
     // `min_max_bare_columns`, which changes the aliased expression.
@@ -128,7 +128,7 @@ pub(super) const EXPRESSIONS: &[Rule<Rewrite<'static>>] = &[
         name: "rowid_scope",
         kind: Workaround,
         applies: |it| it.own.rowid && (it.features.has_queries || it.features.subqueries),
-        apply: |it| it.visit(rowid_scope::RowidScope),
+        apply: |it| rowid_scope::rewrite(it.stmt, it.scope),
     },
     // Before `upsert_subquery`, which hides the subqueries.
     Rule {
@@ -172,9 +172,11 @@ pub(super) const MEANING: &[Rule<Rewrite<'static>>] = &[
             Owner::Session { session, .. } => {
                 let main = session.connection.current_schema();
                 let is_in_main = std::ptr::eq(it.target, &*main);
-                it.visit(partial_index_rowid::Check { is_in_main })
+                partial_index_rowid::check(it.stmt, it.scope, is_in_main)
             }
-            Owner::Schema | Owner::TemporaryTrigger(..) => it.visit(rowid_auto_index::RowidAlias),
+            Owner::Schema | Owner::TemporaryTrigger(..) => {
+                rowid_auto_index::rewrite(it.stmt, it.scope)
+            }
         },
     },
     Rule {
@@ -183,7 +185,7 @@ pub(super) const MEANING: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.own.rowid,
         apply: |it| match it.is_definition() {
             true => Ok(()),
-            false => it.visit(rowid_auto_index::RowidAlias),
+            false => rowid_auto_index::rewrite(it.stmt, it.scope),
         },
     },
     // After `rowid_auto_index`, which changes the conflict target too.
@@ -285,7 +287,7 @@ pub(super) const MEANING: &[Rule<Rewrite<'static>>] = &[
         name: "exists_missing_function",
         kind: Workaround,
         applies: |it| it.own.exists,
-        apply: |it| it.visit(exists_missing_function::ExistsMissingFunction),
+        apply: |it| exists_missing_function::rewrite(it.stmt, it.scope),
     },
     // Before the rules that replace columns with their expressions, or add subqueries.
     Rule {

@@ -34,7 +34,7 @@ pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
         name: "nested_join_columns",
         kind: Compatibility,
         applies: |it| it.own.nested_join,
-        apply: |it| it.visit(nested_join_columns::NestedJoinColumns::default()),
+        apply: |it| nested_join_columns::rewrite(it.stmt, it.scope),
     },
     // Before `expand_views`: the columns of a view are named differently from those of a subquery.
     Rule {
@@ -73,7 +73,7 @@ pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.own.dbstat,
         apply: |it| match it.outlives_schema() {
             true => Ok(()),
-            false => it.visit(dbstat::Dbstat).and_then(|()| it.refresh()),
+            false => dbstat::rewrite(it.stmt, it.scope).and_then(|()| it.refresh()),
         },
     },
     // Before the rules that resolve names, because it moves queries to where their names are in scope.
@@ -92,7 +92,7 @@ pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
                 boolean_columns::check_index(it.stmt, it.scope)
             }
             _ if it.is_definition() && !it.features.has_query() => Ok(()),
-            _ => it.visit(boolean_columns::BooleanColumns),
+            _ => boolean_columns::rewrite(it.stmt, it.scope),
         },
     },
     // After `boolean_columns`, which reveals the references to such columns of tables.
@@ -115,7 +115,7 @@ pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
                 return Ok(());
             }
 
-            it.visit(in_rows::InRows)?;
+            in_rows::rewrite(it.stmt, it.scope)?;
             it.refresh()
         },
     },
@@ -124,7 +124,7 @@ pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
         name: "sort_terms",
         kind: Compatibility,
         applies: |it| it.own.sort_terms,
-        apply: |it| it.visit(sort_terms::SortTerms),
+        apply: |it| sort_terms::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "aggregate_values",
@@ -139,7 +139,7 @@ pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
         name: "unused_windows",
         kind: Compatibility,
         applies: |it| it.features.aggregates.window_clause,
-        apply: |it| it.visit(unused_windows::UnusedWindows),
+        apply: |it| unused_windows::rewrite(it.stmt, it.scope),
     },
     // Before the rules that change expressions: a column may be named after the text of its expression.
     Rule {

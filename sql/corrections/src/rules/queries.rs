@@ -115,20 +115,20 @@ pub(super) const GROUPS: &[Rule<Rewrite<'static>>] = &[
         name: "compound_subquery",
         kind: Compatibility,
         applies: |it| it.features.compound && it.features.has_queries,
-        apply: |it| it.visit(compound_subquery::CompoundSubquery),
+        apply: |it| compound_subquery::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "compound_in",
         kind: Workaround,
         applies: |it| it.own.compound_in,
-        apply: |it| it.visit(compound_in::CompoundIn),
+        apply: |it| compound_in::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which may push a LIMIT into a subquery.
     Rule {
         name: "union_all_limit",
         kind: Workaround,
         applies: |it| it.own.union_all_limit || it.features.compound && it.features.subqueries,
-        apply: |it| it.visit(union_all_limit::UnionAllLimit),
+        apply: |it| union_all_limit::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which moves scalar subqueries from results into comparisons.
     Rule {
@@ -147,7 +147,7 @@ pub(super) const GROUPS: &[Rule<Rewrite<'static>>] = &[
         name: "window_collation",
         kind: Workaround,
         applies: |it| it.features.aggregates.window && it.features.aggregates.collate,
-        apply: |it| it.visit(window_collation::WindowCollation),
+        apply: |it| window_collation::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "outer_group_terms",
@@ -159,7 +159,7 @@ pub(super) const GROUPS: &[Rule<Rewrite<'static>>] = &[
         name: "repeated_group_term",
         kind: Workaround,
         applies: |it| it.features.aggregates.group_by,
-        apply: |it| it.visit(repeated_group_term::RepeatedGroupTerm),
+        apply: |it| repeated_group_term::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "grouped_subquery",
@@ -201,7 +201,7 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         name: "grouped_branches",
         kind: Workaround,
         applies: |it| it.features.aggregates.group_by && it.features.aggregates.subquery,
-        apply: |it| it.visit(grouped_branches::GroupedBranches),
+        apply: |it| grouped_branches::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which brings the conditions of views into joins.
     Rule {
@@ -221,7 +221,7 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         name: "right_join_hash_input",
         kind: Workaround,
         applies: |it| it.features.right_join,
-        apply: |it| it.visit(right_join_hash_input::RightJoinHashInput),
+        apply: |it| right_join_hash_input::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "safe_plan",
@@ -237,7 +237,7 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         name: "deferred_exists",
         kind: Workaround,
         applies: |it| it.own.exists,
-        apply: |it| it.visit(deferred_exists::DeferredExists),
+        apply: |it| deferred_exists::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which brings the conditions of views and subqueries together.
     Rule {
@@ -270,7 +270,7 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.own.rowid,
         apply: |it| match it.is_definition() {
             true => Ok(()),
-            false => it.visit(nested_outer_rowid::NestedOuterRowid),
+            false => nested_outer_rowid::rewrite(it.stmt, it.scope),
         },
     },
     // After the optimizer, which inlines most common table expressions.
@@ -285,7 +285,7 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         name: "shadowing_cte",
         kind: Workaround,
         applies: |it| it.features.has_cte_and_subquery(),
-        apply: |it| it.visit(shadowing_cte::ShadowingCte::default()),
+        apply: |it| shadowing_cte::rewrite(it.stmt, it.scope),
     },
     // After the rules that add, copy or inline common table expressions.
     Rule {

@@ -87,7 +87,7 @@ pub(super) const SESSION: &[Rule<Rewrite<'static>>] = &[
             }
 
             it.info.is_like_case_sensitive = true;
-            it.visit(case_sensitive_like::CaseSensitive)
+            case_sensitive_like::rewrite(it.stmt, it.scope)
         },
     },
     // After the rules that change the statement's conflict clause.

@@ -11,14 +11,15 @@ use ferrolite_search::Role;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_runtime::virtual_tables::{self, Hosted, stand_in, writers};
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, refuse};
+use ferrolite_sql_syntax::ast::{patterns, properties};
+use ferrolite_sql_syntax::edits::build;
 use turso_parser::ast::{
-    As, Expr, FromClause, Indexed, InsertBody, JoinOperator, JoinedSelectTable, Literal, Name,
-    OneSelect, QualifiedName, ResultColumn, SelectTable, Set, Stmt, Update,
+    As, Expr, FromClause, Indexed, InsertBody, Literal, Name, OneSelect, QualifiedName,
+    ResultColumn, SelectTable, Set, Stmt,
 };
 
-use crate::compat::{instead_of_triggers, row_values, view_dml};
+use crate::compat::{row_values, view_dml};
 
 /// How a statement writes to a virtual table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,10 +31,7 @@ pub enum Write {
 
 /// Rewrites a statement whose target is a virtual table, and returns `None` for others.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Option<Write>> {
-    let (Stmt::Insert { tbl_name, .. }
-    | Stmt::Update(Update { tbl_name, .. })
-    | Stmt::Delete { tbl_name, .. }) = stmt
-    else {
+    let Some(tbl_name) = patterns::target(stmt) else {
         return Ok(None);
     };
     let table = temporary::table(scope.schema, tbl_name, false);
@@ -48,7 +46,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Option<Write
     if scope.sources.is_empty() && Arc::clone(&hosted.table).writer().is_none() {
         return refuse(writers::read_only_message(&hosted));
     }
-    match stmt {
+    let (or_conflict, (columns, body)) = match stmt {
         Stmt::Insert {
             tbl_name,
             columns,
@@ -71,37 +69,28 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Option<Write
             view_dml::check_assignments(update, scope.schema)?;
             row_values::split_view_assignments(&mut update.sets, scope.schema)?;
             let values = target.assignments(&update.sets)?;
-            let (columns, body) =
-                target.rows(values, update.from.take(), update.where_clause.take())?;
-            *stmt = Stmt::Insert {
-                with: update.with.take(),
-                or_conflict: update.or_conflict,
-                tbl_name: target.stand_in(),
-                columns,
-                body,
-                returning: Vec::new(),
-            };
+            let rows = target.rows(values, update.from.take(), update.where_clause.take())?;
+            (update.or_conflict, rows)
         }
         Stmt::Delete {
-            with,
             indexed,
             where_clause,
             returning,
             ..
         } => {
             check_clauses("DELETE", returning, indexed.as_ref())?;
-            let (columns, body) = target.rows(Vec::new(), None, where_clause.take())?;
-            *stmt = Stmt::Insert {
-                with: with.take(),
-                or_conflict: None,
-                tbl_name: target.stand_in(),
-                columns,
-                body,
-                returning: Vec::new(),
-            };
+            (None, target.rows(Vec::new(), None, where_clause.take())?)
         }
-        _ => {}
-    }
+        _ => return Ok(None),
+    };
+    *stmt = Stmt::Insert {
+        with: properties::with_of(stmt).and_then(Option::take),
+        or_conflict,
+        tbl_name: target.stand_in(),
+        columns,
+        body,
+        returning: Vec::new(),
+    };
     Ok(Some(Write::Rows))
 }
 
@@ -125,7 +114,7 @@ struct Target<'a> {
 
 impl Target<'_> {
     fn qualified(&self, name: &str) -> QualifiedName {
-        QualifiedName::fullname(exact(&self.hosted.definition.schema), exact(name))
+        build::full_name(&self.hosted.definition.schema, name)
     }
 
     fn stand_in(&self) -> QualifiedName {
@@ -147,15 +136,8 @@ impl Target<'_> {
     }
 
     fn is_command(&self, columns: &[Name], body: &InsertBody) -> bool {
-        let role = |name: &Name| {
-            Some(
-                self.hosted
-                    .table
-                    .columns()
-                    .get(self.position(name.as_str())?)?
-                    .role,
-            )
-        };
+        let all = self.hosted.table.columns();
+        let role = |name: &Name| Some(all.get(self.position(name.as_str())?)?.role);
         let InsertBody::Select(query, _) = body else {
             return false;
         };
@@ -196,12 +178,24 @@ impl Target<'_> {
                     returning.extend(values.map(|it| ResultColumn::Expr(it, None)));
                     continue;
                 }
-                ResultColumn::Expr(expr, _) => visit::expr(expr, scope, &mut Requalify(self))?,
+                ResultColumn::Expr(expr, _) => self.requalify(expr, scope)?,
                 ResultColumn::TableStar(_) => {}
             }
             returning.push(column);
         }
         Ok(())
+    }
+
+    /// Replaces the target's name with that of its stand-in, where it qualifies a column of RETURNING.
+    fn requalify(&self, expr: &mut Expr, scope: &Scope<'_>) -> Result {
+        visit::all_exprs(expr, scope, Mode::NAMES, |expr, scope| {
+            if let Expr::Qualified(table, _) = expr
+                && table.as_str().eq_ignore_ascii_case(self.name.name.as_str())
+                && scope.tables(Some(table.as_str())).next().is_none()
+            {
+                *table = self.stand_in().name;
+            }
+        })
     }
 
     /// Returns the columns of the stand-in that describe the assignments of an UPDATE, with their values.
@@ -253,57 +247,18 @@ impl Target<'_> {
             return refuse("no such column: rowid".to_owned());
         };
         let rowid = Expr::Qualified(alias.as_ref().unwrap_or(name).clone(), exact(rowid));
-        let table = SelectTable::Table(
-            self.qualified(name.as_str()),
-            alias.clone().map(As::As),
-            None,
-        );
-        let mut from = FromClause {
-            select: Box::new(table),
-            joins: Vec::new(),
-        };
-        if let Some(further) = further {
-            // USING and RIGHT JOIN apply only to the tables of the FROM clause.
-            let table = match further.joins.is_empty() {
-                true => further.select,
-                false => Box::new(SelectTable::Sub(further, None)),
-            };
-            from.joins.push(JoinedSelectTable {
-                operator: JoinOperator::Comma,
-                table,
-                constraint: None,
-            });
-        }
-        let (columns, values) = [(exact(stand_in::OLD_ROWID), rowid)]
+        let name = self.qualified(name.as_str());
+        let table = SelectTable::Table(name, alias.clone().map(As::As), None);
+        let from = build::from_target(table, further);
+        let (columns, values): (_, Vec<_>) = [(exact(stand_in::OLD_ROWID), rowid)]
             .into_iter()
             .chain(values)
             .unzip();
-        let query = instead_of_triggers::select(values, Some(from), filter);
+        let query = build::select(values, Some(from), filter);
         Ok((columns, InsertBody::Select(query, None)))
-    }
-}
-
-/// Replaces the target's name with that of its stand-in, where it qualifies a column of RETURNING.
-struct Requalify<'a>(&'a Target<'a>);
-
-impl Visitor for Requalify<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if let Expr::Qualified(table, _) = expr
-            && table
-                .as_str()
-                .eq_ignore_ascii_case(self.0.name.name.as_str())
-            && scope.tables(Some(table.as_str())).next().is_none()
-        {
-            *table = self.0.stand_in().name;
-        }
-        Ok(Descend::Yes)
     }
 }
 
 fn exact(name: &str) -> Name {
     Name::exact(name.to_owned())
-}
-
-fn refuse<T>(message: String) -> Result<T> {
-    Err(LimboError::ParseError(message))
 }

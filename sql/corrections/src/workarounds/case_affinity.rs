@@ -12,15 +12,11 @@
 use ferrolite_sql_syntax::ast::patterns::{case_converts_base, is_column, is_literal_or_parameter};
 use ferrolite_sql_syntax::ast::properties::ExprProperties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Operator};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use turso_parser::ast::{Expr, Operator, Stmt};
 
-pub(crate) struct CaseAffinity;
-
-impl Visitor for CaseAffinity {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::exprs(stmt, scope, Mode::SYNTAX, |expr, scope| {
         if !case_converts_base(expr) {
             return Ok(Descend::Yes);
         }
@@ -48,5 +44,5 @@ impl Visitor for CaseAffinity {
             }
         }
         Ok(Descend::Yes)
-    }
+    })
 }

@@ -14,13 +14,14 @@ pub(crate) mod upserts;
 use std::sync::Arc;
 
 use ferrolite_sql_schema::foreign_keys::mismatch::is_one_row;
-use ferrolite_sql_syntax::ast::patterns::is_column;
-use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::aggregates::contents;
+use ferrolite_sql_syntax::ast::patterns::{self, is_column};
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, Source};
 use ferrolite_sql_syntax::ast::tables::finds_one_row;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
+use ferrolite_sql_syntax::ast::{from_clause, properties};
 use limbo_core::schema::{BTreeTable, Table};
-use turso_parser::ast::{Expr, OneSelect, ResultColumn, Select, Stmt, Update};
+use turso_parser::ast::{Expr, Select, Stmt, Update};
 
 /// The table that a statement changes.
 struct Target {
@@ -31,18 +32,16 @@ struct Target {
 
 impl Target {
     fn of(stmt: &Stmt, scope: &Scope<'_>) -> Option<Self> {
-        let (name, update) = match stmt {
-            Stmt::Update(update) => (&update.tbl_name, Some(update)),
-            Stmt::Insert { tbl_name, .. } | Stmt::Delete { tbl_name, .. } => (tbl_name, None),
-            _ => return None,
+        let table = scope.table(patterns::target(stmt)?)?.btree()?;
+        let assigned = match stmt {
+            Stmt::Update(update) => {
+                let names = update.sets.iter().flat_map(|set| &set.col_names);
+                let columns = names.map(|name| table.get_column(name.as_str()));
+                let columns = columns.map(|it| it.filter(|(_, column)| !column.is_rowid_alias()));
+                columns.map(|it| Some(it?.0)).collect()
+            }
+            _ => None,
         };
-        let table = scope.table(name)?.btree()?;
-        let assigned = update.and_then(|update| {
-            let names = update.sets.iter().flat_map(|set| &set.col_names);
-            let columns = names.map(|name| table.get_column(name.as_str()));
-            let columns = columns.map(|it| it.filter(|(_, column)| !column.is_rowid_alias()));
-            columns.map(|it| Some(it?.0)).collect()
-        });
         Some(Self { table, assigned })
     }
 
@@ -119,17 +118,9 @@ impl Visitor for Reads<'_> {
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         let around = Scope::for_query(select, outer);
-        for member in properties::members(select) {
-            if let OneSelect::Select {
-                columns,
-                from: Some(from),
-                ..
-            } = member
-                && (self.target.assigned.is_none()
-                    || (columns.iter()).any(|it| !matches!(it, ResultColumn::Expr(..))))
-            {
-                let mut scope = Scope::within(&around);
-                scope.add_from(from);
+        for (columns, from, _) in from_clause::arms(select) {
+            if self.target.assigned.is_none() || contents::has_star(columns) {
+                let scope = Scope::for_from(Some(from), &around);
                 self.found |= scope.sources.iter().any(|it| self.target.is_source(it));
             }
         }
@@ -139,31 +130,11 @@ impl Visitor for Reads<'_> {
 
 /// Whether a query refers to a table of an enclosing query or statement. NEW and OLD do not count.
 pub(super) fn is_correlated(query: &mut Select, outer: &Scope<'_>) -> Result<bool> {
-    struct Search<'a> {
-        outer: &'a Scope<'a>,
-        found: bool,
-    }
-    impl Visitor for Search<'_> {
-        fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-            if is_column(expr)
-                && let Some(column) = scope.column(expr)
-            {
-                let is_constant = column.source.is_row && column.source.name != "excluded";
-                self.found |= !is_constant && self.outer.has(column.source);
-            }
-            Ok(if self.found {
-                Descend::No
-            } else {
-                Descend::Yes
-            })
-        }
-    }
-    let mut search = Search {
-        outer,
-        found: false,
-    };
-    visit::select(query, outer, &mut search)?;
-    Ok(search.found)
+    let is_constant = |source: &Source| source.is_row && source.name != "excluded";
+    visit::any(query, outer, Mode::NAMES, |expr, scope| {
+        let column = is_column(expr).then(|| scope.column(expr)).flatten();
+        column.is_some_and(|it| !is_constant(it.source) && outer.has(it.source))
+    })
 }
 
 /// Whether a statement is known to change at most one row.
@@ -179,43 +150,35 @@ fn changes_one_row(stmt: &Stmt, target: &Target, scope: &Scope<'_>) -> bool {
     }
 }
 
-/// Returns the query of a scalar subquery, of EXISTS or of IN.
-fn subquery(expr: &mut Expr) -> Option<&mut Select> {
-    match expr {
-        Expr::Subquery(query) | Expr::Exists(query) | Expr::InSelect { rhs: query, .. } => {
-            Some(query)
-        }
-        _ => None,
-    }
+/// Returns the expressions of a statement's RETURNING clause.
+fn returned(stmt: &mut Stmt) -> impl Iterator<Item = &mut Expr> {
+    let columns = properties::returning(stmt).map(Vec::as_mut_slice);
+    properties::shown(columns.unwrap_or_default())
 }
 
-/// Returns the RETURNING clause of a statement.
-fn returned(stmt: &mut Stmt) -> Option<&mut Vec<ResultColumn>> {
-    match stmt {
-        Stmt::Update(Update { returning, .. })
-        | Stmt::Insert { returning, .. }
-        | Stmt::Delete { returning, .. } => Some(returning),
-        _ => None,
+/// Visits the expressions that a statement evaluates between its changes. `row` is its [`row_scope`].
+fn visit_per_row(stmt: &mut Stmt, row: &Scope<'_>, visitor: &mut impl Visitor) -> Result {
+    // With FROM, all values are computed before the first change.
+    if let Stmt::Update(update) = stmt
+        && update.from.is_none()
+    {
+        for set in &mut update.sets {
+            visit::expr(&mut set.expr, row, visitor)?;
+        }
     }
+    returned(stmt).try_for_each(|it| visit::expr(it, row, visitor))
 }
 
 /// Creates the scope of RETURNING, and of SET in an UPDATE without FROM. `outside` has the statement's CTEs.
 pub(super) fn row_scope<'a>(stmt: &Stmt, outside: &'a Scope<'a>) -> Scope<'a> {
     let mut scope = Scope::within(outside);
-    if let Stmt::Update(Update { tbl_name, .. })
-    | Stmt::Insert { tbl_name, .. }
-    | Stmt::Delete { tbl_name, .. } = stmt
-    {
-        scope.add_target(tbl_name);
+    if let Some(target) = patterns::target(stmt) {
+        scope.add_target(target);
     }
     scope
 }
 
 /// Creates a scope with the CTEs of a statement.
 pub(super) fn cte_scope<'a>(stmt: &mut Stmt, outer: &'a Scope<'a>) -> Scope<'a> {
-    let mut scope = Scope::within(outer);
-    if let Some(Some(with)) = properties::with_of(stmt) {
-        scope.define(with);
-    }
-    scope
+    Scope::for_with(properties::with_of(stmt).and_then(|it| it.as_ref()), outer)
 }

@@ -7,10 +7,10 @@ pub(crate) mod partial_index_keys;
 pub mod safe_plan;
 mod terms;
 
-use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use turso_parser::ast::{Expr, FromClause, OneSelect, Select, Stmt};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use turso_parser::ast::{Expr, FromClause, Stmt};
 
 use super::changed_table::{cte_scope, row_scope};
 
@@ -19,7 +19,14 @@ type Edit = fn(Option<&mut FromClause>, &mut Option<Box<Expr>>, &Scope<'_>) -> R
 
 /// Applies an edit to a statement and to each of its queries, from the inside out.
 fn each_filter(stmt: &mut Stmt, outer: &Scope<'_>, edit: Edit) -> Result {
-    visit::statement(stmt, outer, &mut Filters(edit))?;
+    visit::selects_done(stmt, outer, Mode::NAMES, |select, outer| {
+        let around = Scope::for_query(select, outer);
+        for (_, from, where_clause) in from_clause::arms(select) {
+            let scope = Scope::for_from(Some(from), &around);
+            edit(Some(from), where_clause, &scope)?;
+        }
+        Ok(())
+    })?;
     if !matches!(stmt, Stmt::Update(_) | Stmt::Delete { .. }) {
         return Ok(());
     }
@@ -32,26 +39,5 @@ fn each_filter(stmt: &mut Stmt, outer: &Scope<'_>, edit: Edit) -> Result {
         }
         Stmt::Delete { where_clause, .. } => edit(None, where_clause, &scope),
         _ => Ok(()),
-    }
-}
-
-struct Filters(Edit);
-
-impl Visitor for Filters {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let around = Scope::for_query(select, outer);
-        for member in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } = member
-            {
-                let mut scope = Scope::within(&around);
-                scope.add_from(from);
-                self.0(Some(from), where_clause, &scope)?;
-            }
-        }
-        Ok(())
     }
 }

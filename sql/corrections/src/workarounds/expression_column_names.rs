@@ -8,9 +8,11 @@
 //! Next to a window function, the engine drops unnamed aggregates, and numbers columns that share a name with one that
 //! the window reads. Where it turns a scalar subquery into a join, it uses the name of the inner column.
 
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, ResultColumn, Select, Stmt};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
+use ferrolite_sql_syntax::ast::{patterns, properties};
+use turso_parser::ast::{Expr, OneSelect, Select, Stmt};
 
 use crate::compat::queries::aliasing;
 
@@ -24,10 +26,7 @@ struct ExpressionColumnNames {
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
     let mut names = ExpressionColumnNames {
         // All queries of a write are subqueries.
-        depth: usize::from(matches!(
-            stmt,
-            Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
-        )),
+        depth: usize::from(patterns::target(stmt).is_some()),
         has_changed: false,
     };
     visit::statement(stmt, scope, &mut names)?;
@@ -35,16 +34,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
 }
 
 pub(crate) fn may_apply(expr: &Expr) -> bool {
-    matches!(expr, Expr::Subquery(_)) || has_window(expr)
-}
-
-fn has_window(expr: &Expr) -> bool {
-    match expr {
-        Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } => {
-            filter_over.over_clause.is_some()
-        }
-        _ => false,
-    }
+    matches!(expr, Expr::Subquery(_)) || contents::is_window(expr)
 }
 
 impl Visitor for ExpressionColumnNames {
@@ -56,16 +46,16 @@ impl Visitor for ExpressionColumnNames {
         let OneSelect::Select { columns, .. } = &mut select.body.select else {
             return Ok(());
         };
-        let mut windows = Windows(false);
-        for column in &mut *columns {
-            if let ResultColumn::Expr(shown, _) = column {
-                visit::expr(shown, outer, &mut windows)?;
-            }
+        let mut has_window = false;
+        let sorted = select.order_by.iter_mut().map(|term| &mut *term.expr);
+        for expr in properties::shown(columns).chain(sorted) {
+            visit::exprs(expr, outer, Mode::SYNTAX, |expr, _| {
+                has_window |= contents::is_window(expr);
+                let is_query = matches!(expr, Expr::Exists(_) | Expr::Subquery(_));
+                Ok(Descend::unless(is_query))
+            })?;
         }
-        for term in &mut select.order_by {
-            visit::expr(&mut term.expr, outer, &mut windows)?;
-        }
-        let needs_all = self.depth > 1 && windows.0;
+        let needs_all = self.depth > 1 && has_window;
         aliasing::name_columns(select, outer, |_, shown, text| {
             let needs_alias = needs_all || matches!(shown, Expr::Subquery(_));
             self.has_changed |= needs_all;
@@ -76,17 +66,5 @@ impl Visitor for ExpressionColumnNames {
     fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
         self.depth -= 1;
         Ok(())
-    }
-}
-
-struct Windows(bool);
-
-impl Visitor for Windows {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.0 |= has_window(expr);
-        let is_query = matches!(expr, Expr::Exists(_) | Expr::Subquery(_));
-        Ok(if is_query { Descend::No } else { Descend::Yes })
     }
 }

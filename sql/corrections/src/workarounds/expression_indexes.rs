@@ -10,16 +10,14 @@ pub(crate) mod json;
 pub(crate) mod seek;
 
 use ferrolite_sql_syntax::ast::equivalence::{is_same, negated};
-use ferrolite_sql_syntax::ast::from_clause;
+use ferrolite_sql_syntax::ast::from_clause::{self, update_from};
 use ferrolite_sql_syntax::ast::properties::bracketed;
 use ferrolite_sql_syntax::ast::row_values::core;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::tables::keys_of;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, Visitor};
 use limbo_core::schema::Schema;
-use turso_parser::ast::{
-    Expr, Literal, QualifiedName, Select, SelectTable, Stmt, UnaryOperator, Update,
-};
+use turso_parser::ast::{Expr, Literal, QualifiedName, SelectTable, Stmt, UnaryOperator, Update};
 
 /// The indexed expressions of all tables that a statement reads.
 #[derive(Default)]
@@ -27,28 +25,23 @@ struct Keys(Vec<Expr>);
 
 impl Keys {
     fn of(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Self> {
-        let mut keys = Self::default();
-        keys.add_targets(stmt, scope.schema);
-        visit::statement(stmt, scope, &mut keys)?;
-        Ok(keys)
-    }
-
-    fn add_targets(&mut self, stmt: &mut Stmt, schema: &Schema) {
+        let (mut keys, schema) = (Self::default(), scope.schema);
         if let Stmt::Update(Update { tbl_name, .. }) | Stmt::Delete { tbl_name, .. } = stmt {
-            self.add(tbl_name, schema);
+            keys.add(tbl_name, schema);
         }
-        if let Stmt::Update(Update {
-            from: Some(from), ..
-        }) = stmt
-        {
-            from_clause::tables(from, &mut |table| self.add_table(table, schema));
+        let mut add = |table: &mut SelectTable| {
+            if let SelectTable::Table(name, ..) = table {
+                keys.add(name, schema);
+            }
+        };
+        if let Some(from) = update_from(stmt) {
+            from_clause::tables(from, &mut add);
         }
-    }
-
-    fn add_table(&mut self, table: &SelectTable, schema: &Schema) {
-        if let SelectTable::Table(name, ..) = table {
-            self.add(name, schema);
-        }
+        visit::selects(stmt, scope, Mode::SYNTAX, |select, _| {
+            from_clause::each_table(select, &mut add);
+            Ok(())
+        })?;
+        Ok(keys)
     }
 
     fn add(&mut self, table: &QualifiedName, schema: &Schema) {
@@ -63,17 +56,6 @@ impl Keys {
     /// harmless where there is no index.
     fn has(&self, expr: &Expr) -> bool {
         self.0.iter().any(|key| is_same(key, expr))
-    }
-}
-
-impl Visitor for Keys {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        for from in from_clause::froms(select) {
-            from_clause::tables(from, &mut |table| self.add_table(table, outer.schema));
-        }
-        Ok(())
     }
 }
 
@@ -120,10 +102,10 @@ fn disguise(expr: &mut Expr) {
 }
 
 fn prefix(operator: UnaryOperator, expr: &mut Expr) {
-    let operand = std::mem::replace(expr, Expr::Literal(Literal::Null));
+    let operand = std::mem::take(expr);
     *expr = Expr::Unary(operator, bracketed(operand));
     if operator == UnaryOperator::Not {
-        *expr = *bracketed(std::mem::replace(expr, Expr::Literal(Literal::Null)));
+        *expr = *bracketed(std::mem::take(expr));
     }
 }
 

@@ -14,8 +14,11 @@ pub(crate) mod upsert_affinity;
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::instructions::{numbered, table_of};
-use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram};
+use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use limbo_core::schema::{BTreeTable, Trigger};
+
+use super::conflicts::insert_program::is_opened_for_writing;
+use super::triggers::called_trigger;
 
 /// An instruction that writes a row to a table with generated columns.
 struct RowWrite {
@@ -74,18 +77,5 @@ fn row_writes(program: &PreparedProgram) -> impl Iterator<Item = RowWrite> {
 
 /// The trigger on `table` that an instruction calls.
 fn fired<'a>(instruction: &'a Insn, table: &BTreeTable) -> Option<&'a Trigger> {
-    let Insn::Program {
-        program: Subprogram::PreparedProgram(called),
-        ..
-    } = instruction
-    else {
-        return None;
-    };
-    let trigger = called.trigger.as_deref();
-    trigger.filter(|it| it.table_name.eq_ignore_ascii_case(&table.name))
-}
-
-fn is_opened_for_writing(program: &PreparedProgram, cursor: usize) -> bool {
-    numbered(program)
-        .any(|(_, it)| matches!(it, Insn::OpenWrite { cursor_id, .. } if *cursor_id == cursor))
+    called_trigger(instruction).filter(|it| it.table_name.eq_ignore_ascii_case(&table.name))
 }

@@ -9,30 +9,22 @@
 //! the subquery for a constant, and searches an index of the outer table for its value before it has a row. A condition
 //! that is always true makes the dependency visible.
 
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::properties::{both, members};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Name, OneSelect, Operator, Select};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use turso_parser::ast::{Expr, Name, OneSelect, Operator, Select, Stmt};
 
-pub(crate) struct NestedOuterRowid;
-
-impl Visitor for NestedOuterRowid {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        let (Expr::Subquery(query) | Expr::Exists(query) | Expr::InSelect { rhs: query, .. }) =
-            expr
-        else {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::exprs(stmt, scope, Mode::NAMES, |expr, scope| {
+        let Some(query) = contents::subquery(expr) else {
             return Ok(Descend::Yes);
         };
-        let mut nested = NestedRowids {
-            outer: scope,
-            found: Vec::new(),
-        };
-        visit::select(query, scope, &mut nested)?;
-        for (table, rowid) in nested.found {
+        for (table, rowid) in nested_rowids(query, scope)? {
             depend_on(query, table, rowid, scope);
         }
         Ok(Descend::Yes)
-    }
+    })
 }
 
 /// Adds `table.column IS table.column` to the first arm of a query in which no table hides `table`. Returns whether
@@ -45,8 +37,7 @@ pub(super) fn depend_on(query: &mut Select, table: Name, column: Name, outer: &S
         else {
             continue;
         };
-        let mut own = Scope::within(outer);
-        from.iter().for_each(|from| own.add_from(from));
+        let own = Scope::for_from(from.as_ref(), outer);
         if own.candidates(Some(table.as_str())).next().is_none() {
             let column = Box::new(Expr::Qualified(table, column));
             let always = Expr::Binary(column.clone(), Operator::Is, column);
@@ -57,27 +48,23 @@ pub(super) fn depend_on(query: &mut Select, table: Name, column: Name, outer: &S
     false
 }
 
-/// Finds the rowids of outer tables that the queries inside a subquery read.
-struct NestedRowids<'s> {
-    outer: &'s Scope<'s>,
-    /// Each table, and the name by which its rowid is read.
-    found: Vec<(Name, Name)>,
-}
-
-impl Visitor for NestedRowids<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+/// Finds the rowids of outer tables that the queries inside a subquery read: each table, and the name by which its
+/// rowid is read.
+fn nested_rowids(query: &mut Select, outer: &Scope<'_>) -> Result<Vec<(Name, Name)>> {
+    let mut found = Vec::new();
+    visit::all_exprs(query, outer, Mode::NAMES, |expr, scope| {
         if let Expr::Id(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) =
             &*expr
-            && scope.depth_below(self.outer) > 1
+            && scope.depth_below(outer) > 1
             && let Some(column) = scope.column(expr)
             && column.column.is_none()
-            && self.outer.has(column.source)
+            && outer.has(column.source)
         {
             let rowid = (Name::exact(column.source.name.clone()), name.clone());
-            if !self.found.contains(&rowid) {
-                self.found.push(rowid);
+            if !found.contains(&rowid) {
+                found.push(rowid);
             }
         }
-        Ok(Descend::Yes)
-    }
+    })?;
+    Ok(found)
 }

@@ -10,9 +10,8 @@
 //! elsewhere, or if its table has no such column.
 
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use limbo_core::LimboError;
-use turso_parser::ast::{Expr, Stmt};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, refuse};
+use turso_parser::ast::Stmt;
 
 /// Whether the statement creates a partial index.
 pub(crate) fn may_apply(stmt: &Stmt) -> bool {
@@ -20,25 +19,21 @@ pub(crate) fn may_apply(stmt: &Stmt) -> bool {
 }
 
 /// Rejects a rowid that cannot be replaced.
-pub(crate) struct Check {
-    pub(crate) is_in_main: bool,
-}
-
-impl Visitor for Check {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn check(stmt: &mut Stmt, scope: &Scope<'_>, is_in_main: bool) -> Result {
+    visit::exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         let Some(found) = scope.column(expr).filter(|it| it.column.is_none()) else {
             return Ok(Descend::Yes);
         };
         let Some(table) = found.origin().and_then(|it| it.table.btree()) else {
             return Ok(Descend::No);
         };
-        match self.is_in_main && found.source.rowid_alias().is_some() {
+        match is_in_main && found.source.rowid_alias().is_some() {
             true => Ok(Descend::No),
-            false => Err(LimboError::ParseError(format!(
+            false => refuse(format!(
                 "a partial index on {} cannot use the rowid in its WHERE clause: use the name of an INTEGER PRIMARY KEY \
                  column",
                 table.name
-            ))),
+            )),
         }
-    }
+    })
 }

@@ -14,8 +14,7 @@
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::foreign_keys::parent_affinity;
-use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use turso_parser::ast::{InsertBody, ResolveType, Stmt, TriggerCmd, TriggerEvent};
 
@@ -36,10 +35,10 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         return Ok(());
     };
     if is_rejected(&known, schema) {
-        return Err(LimboError::ParseError(format!(
+        return refuse(format!(
             "INSERT without OR is not possible for {table}, where the PRIMARY KEY and a UNIQUE constraint both specify \
              ON CONFLICT REPLACE: the SQL engine might lose an index entry; use INSERT OR REPLACE"
-        )));
+        ));
     }
     if may_lose_entry(&known, schema) {
         *or_conflict = REPLACE;

@@ -10,13 +10,11 @@
 //! does so for small tables. `rowid` is kept if it has no alias, or if its table is ambiguous.
 
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Name};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use turso_parser::ast::{Expr, Name, Stmt};
 
-pub(crate) struct RowidAlias;
-
-impl Visitor for RowidAlias {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         let (Expr::Id(name) | Expr::Qualified(_, name)) = expr else {
             return Ok(Descend::Yes);
         };
@@ -37,5 +35,5 @@ impl Visitor for RowidAlias {
             *name = Name::exact(alias);
         }
         Ok(Descend::No)
-    }
+    })
 }

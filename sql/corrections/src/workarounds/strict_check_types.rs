@@ -8,32 +8,18 @@
 //! The engine rejects such a comparison when it creates the table, but does not look inside COLLATE. It then loads the
 //! table from the stored text, which is unchanged.
 
-use turso_parser::ast::{ColumnConstraint, CreateTableBody, Expr, Name, Stmt, TableConstraint};
+use ferrolite_sql_syntax::ast::definitions::{self, Role};
+use turso_parser::ast::{CreateTableBody, Expr, Name, Stmt};
 
 pub fn rewrite(stmt: &mut Stmt) {
-    let Stmt::CreateTable {
-        body:
-            CreateTableBody::ColumnsAndConstraints {
-                columns,
-                constraints,
-                options,
-            },
-        ..
-    } = stmt
-    else {
+    let Stmt::CreateTable { body, .. } = stmt else {
         return;
     };
-    if !options.contains_strict() {
-        return;
-    }
-    for own in columns.iter_mut().flat_map(|it| &mut it.constraints) {
-        if let ColumnConstraint::Check { expr, .. } = &mut own.constraint {
-            wrap(expr);
-        }
-    }
-    for own in constraints {
-        if let TableConstraint::Check { expr, .. } = &mut own.constraint {
-            wrap(expr);
+    if matches!(body, CreateTableBody::ColumnsAndConstraints { options, .. } if options.contains_strict())
+    {
+        let exprs = definitions::exprs(stmt).into_iter().flatten();
+        for (_, condition) in exprs.filter(|(role, _)| *role == Role::Check) {
+            wrap(condition);
         }
     }
 }

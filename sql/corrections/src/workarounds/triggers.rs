@@ -33,8 +33,9 @@ use ferrolite_sql_functions::last_edits::{self, Columns};
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::temporary::Schemas;
+use ferrolite_sql_syntax::ast::patterns;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::schema::Schema;
+use limbo_core::schema::{Schema, Trigger};
 use limbo_core::{Connection, PrepareContext, QueryMode, Statement};
 use turso_parser::ast::{ResolveType, Stmt};
 
@@ -66,12 +67,25 @@ pub fn may_fire(stmt: &Stmt, schemas: &Schemas) -> bool {
         && (has_triggers(schemas.main()) || schemas.temporary().is_some_and(has_triggers))
 }
 
+/// Returns the program that an instruction calls, unless the call is recursive.
+pub(crate) fn called(instruction: &Insn) -> Option<&PreparedProgram> {
+    match instruction {
+        Insn::Program {
+            program: Subprogram::PreparedProgram(called),
+            ..
+        } => Some(called),
+        _ => None,
+    }
+}
+
+/// Returns the trigger that an instruction [calls](called).
+pub(crate) fn called_trigger(instruction: &Insn) -> Option<&Trigger> {
+    called(instruction)?.trigger.as_deref()
+}
+
 /// DROP TABLE runs the foreign key actions of its rows.
 fn changes_rows(stmt: &Stmt) -> bool {
-    matches!(
-        stmt,
-        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } | Stmt::DropTable { .. }
-    )
+    patterns::target(stmt).is_some() || matches!(stmt, Stmt::DropTable { .. })
 }
 
 impl Edits {

@@ -13,9 +13,8 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::foreign_keys::parent_affinity;
 use ferrolite_sql_syntax::ast::scope::is_rowid;
-use ferrolite_sql_syntax::ast::upserts;
-use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
+use ferrolite_sql_syntax::ast::{properties, upserts};
 use limbo_core::schema::{Index, Schema, Trigger};
 use turso_parser::ast::{
     Expr, InsertBody, ResolveType, SortedColumn, Stmt, TriggerCmd, TriggerEvent, Upsert,
@@ -37,10 +36,10 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     }
     let has_catch_all = upserts::clauses(Some(upsert)).any(|clause| clause.index.is_none());
     if has_other_conflict_clauses(schema, table, has_catch_all) {
-        return Err(LimboError::ParseError(format!(
+        return refuse(format!(
             "ON CONFLICT … DO is not possible for a constraint of {table} that specifies ON CONFLICT REPLACE, when \
              other constraints or triggers have their own conflict resolution"
-        )));
+        ));
     }
     *or_conflict = Some(ResolveType::Abort);
     Ok(())
@@ -75,11 +74,7 @@ fn targets_replace_constraint(upsert: &Upsert, schema: &Schema, table: &str) -> 
 }
 
 fn column(named: &SortedColumn) -> Option<&str> {
-    let mut expr = &*named.expr;
-    while let Expr::Collate(inner, _) = expr {
-        expr = inner;
-    }
-    match expr {
+    match properties::without_collation(&named.expr) {
         Expr::Id(name) | Expr::Name(name) => Some(name.as_str()),
         _ => None,
     }

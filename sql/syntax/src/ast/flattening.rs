@@ -9,9 +9,10 @@ use turso_parser::ast::{
 };
 
 use super::aggregates::contents::{self, Shape};
-use super::properties;
+use super::patterns::is_one_of;
 use super::scope::{EMPTY_SCHEMA, Output, Scope, aliased_in};
 use super::visit::{self, Descend, Result, Visitor};
+use super::{from_clause, properties};
 
 /// What SQLite does with a table in FROM.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,10 +94,7 @@ impl Flattening {
     }
 
     fn tables(&mut self, arm: &mut OneSelect, clauses: Clauses, scope: &Scope<'_>) -> Result<Arm> {
-        let OneSelect::Select {
-            from: Some(from), ..
-        } = arm
-        else {
+        let Some((_, from, _)) = from_clause::of_arm(arm) else {
             return Ok(Vec::new());
         };
         let mut joins = from.joins.iter().map(|it| it.operator);
@@ -205,10 +203,9 @@ impl Visitor for Clauses {
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
         if let Some((name, ..)) = contents::call(expr) {
-            let mut unordered = ["count", "max", "min"].into_iter();
             self.is_complex = true;
             self.needs_order |=
-                contents::is_aggregate(expr) && !unordered.any(|it| it.eq_ignore_ascii_case(name));
+                contents::is_aggregate(expr) && !is_one_of(name, &["count", "max", "min"]);
         }
         if contents::is_subquery(expr) {
             self.is_complex = true;

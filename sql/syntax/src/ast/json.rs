@@ -1,7 +1,8 @@
 //! The JSON subtype: a mark on a string by which JSON functions embed it as a document, instead of quoting it.
 
-use turso_parser::ast::{Expr, Name, Operator, UnaryOperator};
+use turso_parser::ast::{Expr, Operator, UnaryOperator};
 
+use super::patterns::is_one_of;
 use super::scope::Scope;
 
 /// Why the values of a column may have the subtype. A column of a compound query has the greatest of its arms.
@@ -24,8 +25,9 @@ impl Subtype {
             | Expr::Unary(UnaryOperator::Positive, one) => has(one),
             Expr::Parenthesized(list) | Expr::MergedColumn(list) => list.iter().any(|it| has(it)),
             Expr::FunctionCall { name, args, .. } => {
+                let name = name.as_str();
                 is_json(name)
-                    || is_one_of(name, &[ferrolite_sql_functions::subtype::WITH_SUBTYPE])
+                    || name.eq_ignore_ascii_case(ferrolite_sql_functions::subtype::WITH_SUBTYPE)
                     || is_one_of(name, &SELECTORS) && args.iter().any(|it| has(it))
             }
             Expr::Case {
@@ -86,19 +88,15 @@ const SELECTORS: [&str; 11] = [
     "unlikely",
 ];
 
-fn is_json(function: &Name) -> bool {
-    let prefix = function.as_str().get(..4);
+/// Whether a function is one of the JSON functions.
+pub fn is_json(function: &str) -> bool {
+    let prefix = function.get(..4);
     prefix.is_some_and(|it| it.eq_ignore_ascii_case("json"))
-}
-
-fn is_one_of(name: &Name, names: &[&str]) -> bool {
-    let mut names = names.iter();
-    names.any(|it| it.eq_ignore_ascii_case(name.as_str()))
 }
 
 /// Whether an expression is a call that reads the subtypes of its arguments.
 pub fn reads_subtype(expr: &Expr) -> bool {
-    matches!(expr, Expr::FunctionCall { name, .. } if is_one_of(name, &READERS))
+    matches!(expr, Expr::FunctionCall { name, .. } if is_one_of(name.as_str(), &READERS))
 }
 
 /// Returns the operands whose value an expression may return, with its subtype.
@@ -110,7 +108,7 @@ pub fn passed_operands(expr: &mut Expr) -> Vec<&mut Expr> {
         Expr::Parenthesized(list) | Expr::MergedColumn(list) => {
             list.iter_mut().map(|it| &mut **it).collect()
         }
-        Expr::FunctionCall { name, args, .. } if is_one_of(name, &SELECTORS) => {
+        Expr::FunctionCall { name, args, .. } if is_one_of(name.as_str(), &SELECTORS) => {
             args.iter_mut().map(|it| &mut **it).collect()
         }
         Expr::Case {
@@ -129,9 +127,11 @@ pub fn passed_operands(expr: &mut Expr) -> Vec<&mut Expr> {
 /// `json_tree()` has it.
 pub fn may_have_subtype(expr: &mut Expr) -> bool {
     match expr {
-        Expr::FunctionCall { name, .. } if is_json(name) => true,
+        Expr::FunctionCall { name, .. } if is_json(name.as_str()) => true,
         Expr::Binary(_, Operator::ArrowRight, _) | Expr::Subquery(_) => true,
-        Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name) => is_one_of(name, &["value"]),
+        Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name) => {
+            name.as_str().eq_ignore_ascii_case("value")
+        }
         _ => passed_operands(expr).into_iter().any(may_have_subtype),
     }
 }

@@ -15,9 +15,11 @@
 
 use std::collections::HashSet;
 
-use turso_parser::ast::{As, Expr, Literal, Name};
+use turso_parser::ast::{As, Expr, Name};
 
+use super::patterns::is_one_of;
 use super::row_values::{core, unwrapped};
+use super::{equivalence, patterns};
 
 /// What reads the columns of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,30 +64,17 @@ pub fn quoted_word(expr: &Expr) -> Option<&Name> {
 
 /// Returns the name that an expression consists of, apart from parentheses and COLLATE.
 pub fn written(expr: &Expr) -> Option<&Name> {
-    match core(expr) {
-        Expr::Id(name)
-        | Expr::Name(name)
-        | Expr::Qualified(_, name)
-        | Expr::DoublyQualified(_, _, name) => Some(name),
-        _ => None,
-    }
+    equivalence::column(core(expr)).map(|(_, name)| name)
 }
 
 /// Like [`written`], and also returns TRUE and FALSE, which are names until they are resolved.
 pub fn written_word(expr: &Expr) -> Option<&str> {
-    match core(expr) {
-        Expr::Literal(Literal::True) => Some("true"),
-        Expr::Literal(Literal::False) => Some("false"),
-        other => written(other).map(Name::as_str),
-    }
+    patterns::boolean_word(core(expr)).or_else(|| written(expr).map(Name::as_str))
 }
 
 /// Returns an expression without the parentheses, COLLATE and hints of likelihood around it.
 pub fn without_hints(expr: &Expr) -> &Expr {
-    let is_hint = |name: &Name| {
-        let mut hints = ["likely", "unlikely", "likelihood"].into_iter();
-        hints.any(|hint| hint.eq_ignore_ascii_case(name.as_str()))
-    };
+    let is_hint = |name: &Name| is_one_of(name.as_str(), &["likely", "unlikely", "likelihood"]);
     match core(expr) {
         call @ Expr::FunctionCall { name, args, .. } if is_hint(name) => {
             args.first().map_or(call, |first| without_hints(first))
@@ -98,7 +87,7 @@ pub fn without_hints(expr: &Expr) -> &Expr {
 /// duplicates are numbered.
 pub fn as_table<'n>(names: impl IntoIterator<Item = &'n mut String>) {
     let names = names.into_iter().zip(1_usize..).map(|(name, position)| {
-        if name.eq_ignore_ascii_case("true") || name.eq_ignore_ascii_case("false") {
+        if patterns::is_boolean_word(name) {
             *name = format!("column{position}");
         }
         name

@@ -1,7 +1,7 @@
 //! Patterns that several rules recognize.
 
 use ferrolite_sql_functions::{BESIDE, Extreme};
-use turso_parser::ast::{Expr, Literal, ResolveType, Stmt};
+use turso_parser::ast::{Expr, Literal, QualifiedName, ResolveType, Stmt};
 
 /// Returns the bare column that a call of [`BESIDE`] stands in for, if the expression is such a call.
 pub(crate) fn beside(expr: &Expr) -> Option<&Expr> {
@@ -83,6 +83,16 @@ pub fn is_dml(stmt: &Stmt) -> bool {
     )
 }
 
+/// Returns the table that an INSERT, UPDATE or DELETE changes.
+#[inline]
+pub fn target(stmt: &Stmt) -> Option<&QualifiedName> {
+    match stmt {
+        Stmt::Insert { tbl_name, .. } | Stmt::Delete { tbl_name, .. } => Some(tbl_name),
+        Stmt::Update(update) => Some(&update.tbl_name),
+        _ => None,
+    }
+}
+
 /// Returns the OR clause of an INSERT or UPDATE.
 #[inline]
 pub fn or_conflict(stmt: &Stmt) -> Option<ResolveType> {
@@ -105,4 +115,10 @@ pub fn boolean_word(expr: &Expr) -> Option<&'static str> {
 /// Whether a name is TRUE or FALSE.
 pub fn is_boolean_word(name: &str) -> bool {
     name.eq_ignore_ascii_case("true") || name.eq_ignore_ascii_case("false")
+}
+
+/// Whether a name is in a list, in any case.
+pub fn is_one_of(name: &str, names: &[impl AsRef<str>]) -> bool {
+    let mut names = names.iter();
+    names.any(|it| it.as_ref().eq_ignore_ascii_case(name))
 }

@@ -11,6 +11,8 @@ use turso_parser::ast::{
     SelectTable, SortedColumn, Stmt, UnaryOperator, Update, WindowDef, With,
 };
 
+use super::aggregates::contents;
+use super::patterns::is_one_of;
 use super::scope::Scope;
 use super::visit::{self, Descend, Result, Visitor};
 use super::{chains, from_clause};
@@ -83,7 +85,7 @@ impl ExprProperties {
         self.nondeterministic |= match &defined {
             Some(defined) => defined.is_volatile(),
             None if functions::library::is_volatile(name.as_str()) => true,
-            None => (VOLATILE.iter()).any(|one| one.eq_ignore_ascii_case(name.as_str())),
+            None => is_one_of(name.as_str(), &VOLATILE),
         };
         self.volatile |= self.nondeterministic;
         match function {
@@ -146,13 +148,11 @@ impl Visitor for ExprProperties {
         self.defines |= select.with.is_some();
         self.depth += 1;
         self.size += 1;
-        for from in from_clause::froms(select) {
-            from_clause::tables(from, &mut |table| {
-                if let Some(name) = called(table) {
-                    self.own.insert(name.as_str().to_owned());
-                }
-            });
-        }
+        from_clause::each_table(select, |table| {
+            if let Some(name) = called(table) {
+                self.own.insert(name.as_str().to_owned());
+            }
+        });
         Ok(())
     }
 
@@ -230,6 +230,11 @@ pub fn is_left(operator: JoinOperator) -> bool {
 /// Whether a join requires its left side to be the outer loop.
 pub fn is_cross(operator: JoinOperator) -> bool {
     matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::CROSS))
+}
+
+/// Whether a join merges all columns that share a name.
+pub fn is_natural(operator: JoinOperator) -> bool {
+    matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL))
 }
 
 /// Whether a FROM clause contains a RIGHT or FULL JOIN.
@@ -345,6 +350,16 @@ pub fn with_of(stmt: &mut Stmt) -> Option<&mut Option<With>> {
     }
 }
 
+/// Returns the RETURNING clause of an INSERT, UPDATE or DELETE.
+pub fn returning(stmt: &mut Stmt) -> Option<&mut Vec<ResultColumn>> {
+    match stmt {
+        Stmt::Update(Update { returning, .. })
+        | Stmt::Insert { returning, .. }
+        | Stmt::Delete { returning, .. } => Some(returning),
+        _ => None,
+    }
+}
+
 /// Builds a query with a single arm.
 pub fn alone(select: OneSelect) -> Select {
     Select {
@@ -436,8 +451,7 @@ pub fn each(one: &mut OneSelect, act: &mut dyn FnMut(&mut Expr, Clause) -> Resul
 
 /// Whether the result of a query's first arm has a `*`.
 pub fn has_star(query: &Select) -> bool {
-    let is_star = |column: &ResultColumn| !matches!(column, ResultColumn::Expr(..));
-    matches!(&query.body.select, OneSelect::Select { columns, .. } if columns.iter().any(is_star))
+    matches!(&query.body.select, OneSelect::Select { columns, .. } if contents::has_star(columns))
 }
 
 /// Returns the terms of PARTITION BY and ORDER BY in a WINDOW clause.
@@ -480,13 +494,11 @@ pub fn all_parts<'e>(from: &'e FromClause, condition: Option<&'e Expr>) -> Optio
         parts(condition, &mut found);
     }
     for join in &from.joins {
-        match (&join.constraint, join.operator) {
-            (Some(JoinConstraint::Using(_)), _) => return None,
-            (_, JoinOperator::TypedJoin(Some(kind))) if kind.contains(JoinType::NATURAL) => {
-                return None;
-            }
-            (Some(JoinConstraint::On(on)), _) => parts(on, &mut found),
-            (None, _) => {}
+        match &join.constraint {
+            Some(JoinConstraint::Using(_)) => return None,
+            _ if is_natural(join.operator) => return None,
+            Some(JoinConstraint::On(on)) => parts(on, &mut found),
+            None => {}
         }
     }
     Some(found)

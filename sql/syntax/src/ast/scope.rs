@@ -11,6 +11,7 @@
 
 pub mod affinity;
 pub mod bindings;
+mod clauses;
 pub mod collation;
 pub mod lookup;
 pub mod recursion;
@@ -23,12 +24,13 @@ use std::sync::{Arc, LazyLock};
 
 use limbo_core::schema::{Schema, Table, View};
 use turso_parser::ast::{
-    As, CommonTableExpr, Expr, FromClause, IndexedColumn, JoinConstraint, JoinOperator, JoinType,
-    JoinedSelectTable, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable, With,
+    As, CommonTableExpr, Expr, FromClause, IndexedColumn, JoinConstraint, JoinedSelectTable, Name,
+    OneSelect, QualifiedName, ResultColumn, Select, SelectTable, With,
 };
 
 use super::json::Subtype;
-use super::{naming, patterns, properties};
+use super::patterns::{self, is_one_of};
+use super::{equivalence, naming, properties};
 use affinity::ValueType;
 use lookup::explicit_alias;
 use source::Columns;
@@ -163,14 +165,13 @@ impl<'a, C, A> Scope<'a, C, A> {
         let Some((left, right)) = sources.split_at_mut_checked(right - first) else {
             return;
         };
-        let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
         for source in right {
             let merged: Vec<String> = match &join.constraint {
                 Some(JoinConstraint::Using(columns)) => columns
                     .iter()
                     .map(|name| name.as_str().to_owned())
                     .collect(),
-                _ if is_natural => {
+                _ if properties::is_natural(join.operator) => {
                     let shown = source.outputs(false).into_iter().map(|output| output.name);
                     shown
                         .filter(|name| left.iter().any(|left| left.position(name).is_some()))
@@ -190,15 +191,6 @@ impl<'a> Scope<'a> {
     /// Creates a scope that contains only the schema.
     pub fn of(schema: &'a Schema) -> Self {
         Self::outermost(schema, false)
-    }
-
-    /// Creates the scope in which the arms of a query are resolved. It contains the query's common table expressions.
-    pub fn for_query(query: &Select, outer: &'a Self) -> Self {
-        let mut scope = Self::within(outer);
-        if let Some(with) = &query.with {
-            scope.define(with);
-        }
-        scope
     }
 
     /// Adds the common table expressions of a WITH, with unknown columns.
@@ -312,8 +304,7 @@ impl<'a> Scope<'a> {
             }
             SelectTable::Select { select, .. } => Columns::Made(self.outputs(select)).numbered(),
             SelectTable::Sub(from, _) => {
-                let mut inner = Scope::within(self);
-                inner.add_from(from);
+                let mut inner = Scope::for_from(Some(from), self);
                 let columns = inner.nested_star().into();
                 joined = std::mem::take(&mut inner.sources);
                 Columns::Made(columns)
@@ -411,10 +402,7 @@ impl<'a> Scope<'a> {
                 (0..rows.first().map_or(0, Vec::len)).map(column).collect()
             }
             OneSelect::Select { columns, from, .. } => {
-                let mut inner = Scope::within(self);
-                if let Some(from) = from {
-                    inner.add_from(from);
-                }
+                let inner = Scope::for_from(from.as_ref(), self);
                 let checked = |mut output: Output| {
                     output.value = output.value.filter(|_| !inner.merges_types(&output.name));
                     output
@@ -494,18 +482,16 @@ impl<'a> Scope<'a> {
     fn nested_star(&self) -> Vec<Output> {
         let mut outputs = Vec::new();
         let mut merged: Vec<&str> = Vec::new();
-        let is_among =
-            |names: &[&str], name: &str| names.iter().any(|it| it.eq_ignore_ascii_case(name));
         for (position, source) in self.sources.iter().enumerate() {
             let next = self.sources.get(position + 1);
             for name in next.into_iter().flat_map(|next| &next.merged) {
-                if !is_among(&merged, name) {
+                if !is_one_of(name, &merged) {
                     outputs.extend(self.star().find(|it| it.name.eq_ignore_ascii_case(name)));
                     merged.push(name);
                 }
             }
             let own = source.outputs(true).into_iter();
-            outputs.extend(own.filter(|it| !is_among(&merged, &it.name)));
+            outputs.extend(own.filter(|it| !is_one_of(&it.name, &merged)));
         }
         outputs
     }
@@ -520,17 +506,8 @@ impl<'a> Scope<'a> {
 
     /// Resolves an expression that is a plain column reference.
     pub fn column(&self, expr: &Expr) -> Option<ResolvedColumn<'_>> {
-        match expr {
-            Expr::Id(column) | Expr::Name(column) => self.find(None, column.as_str()),
-            Expr::Qualified(table, column) | Expr::DoublyQualified(_, table, column) => {
-                self.find(Some(table.as_str()), column.as_str())
-            }
-            Expr::Parenthesized(inner) => match inner.as_slice() {
-                [inner] => self.column(inner),
-                _ => None,
-            },
-            _ => None,
-        }
+        let (table, column) = equivalence::column(super::row_values::unwrapped(expr))?;
+        self.find(table.map(Name::as_str), column.as_str())
     }
 
     /// Like [`column`](Self::column), but also finds a table inside a parenthesized join that has an alias. Such a table

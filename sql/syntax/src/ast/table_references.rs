@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 
 use limbo_core::schema::Schema;
-use turso_parser::ast::{Expr, FromClause, Name, QualifiedName, Select, SelectTable, Stmt, Update};
+use turso_parser::ast::{Expr, FromClause, Name, QualifiedName, Select, SelectTable, Stmt};
 
-use super::from_clause;
+use super::from_clause::{self, update_from};
 use super::scope::Scope;
 use super::visit::{self, Descend, Result, Visitor};
 
@@ -26,10 +26,7 @@ impl TableReferences {
     pub fn in_statement(stmt: &mut Stmt, schema: &Schema) -> Result<Self> {
         let (mut references, scope) = (Self::default(), Scope::of(schema));
         visit::statement(stmt, &scope, &mut references)?;
-        if let Stmt::Update(Update {
-            from: Some(from), ..
-        }) = stmt
-        {
+        if let Some(from) = update_from(stmt) {
             references.note_tables(from, &scope);
         }
         Ok(references)

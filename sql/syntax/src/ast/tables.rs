@@ -1,8 +1,7 @@
 //! Properties of tables that several rules need.
 
 use ferrolite_sql_runtime::MAIN;
-use limbo_core::schema::Index;
-use limbo_core::schema::{BTreeTable, EXPR_INDEX_SENTINEL, Schema};
+use limbo_core::schema::{BTreeTable, EXPR_INDEX_SENTINEL, ForeignKey, Index, Schema};
 use turso_parser::ast::{Expr, RefAct, ResolveType};
 
 use super::properties;
@@ -67,15 +66,21 @@ pub fn keys_of<'s>(table: &str, schema: &'s Schema) -> impl Iterator<Item = &'s 
         .filter_map(|column| column.expr.as_deref())
 }
 
+/// Whether the action of a foreign key changes the child rows.
+pub fn acts(action: RefAct) -> bool {
+    !matches!(action, RefAct::NoAction | RefAct::Restrict)
+}
+
+pub(crate) fn has_action(key: &ForeignKey) -> bool {
+    acts(key.on_delete) || acts(key.on_update)
+}
+
 /// Whether a deferred key has an action, which makes the engine's count wrong.
 pub fn has_deferred_actions(schema: &Schema) -> bool {
     let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
     tables.any(|table| {
         let mut keys = table.foreign_keys.iter().filter(|key| key.deferred);
-        keys.any(|key| {
-            let is_plain = |action| matches!(action, RefAct::NoAction | RefAct::Restrict);
-            !is_plain(key.on_delete) || !is_plain(key.on_update)
-        })
+        keys.any(|key| has_action(key))
     })
 }
 

@@ -1,6 +1,6 @@
 //! The ON CONFLICT clauses of an INSERT.
 
-use turso_parser::ast::{InsertBody, OneSelect, Set, Stmt, Upsert, UpsertDo, UpsertIndex};
+use turso_parser::ast::{Expr, InsertBody, OneSelect, Set, Stmt, Upsert, UpsertDo, UpsertIndex};
 
 /// Returns the clauses of an upsert in their order.
 pub fn clauses(first: Option<&Upsert>) -> impl Iterator<Item = &Upsert> + Clone {
@@ -29,19 +29,36 @@ pub fn may_update_several(stmt: &Stmt) -> bool {
 }
 
 /// Returns the conflict target and the action of each clause of a statement.
-fn parts(stmt: &mut Stmt) -> impl Iterator<Item = (&mut Option<UpsertIndex>, &mut UpsertDo)> {
-    let mut next = match stmt {
+pub fn parts(stmt: &mut Stmt) -> impl Iterator<Item = Parts<'_>> {
+    parts_from(match stmt {
         Stmt::Insert {
             body: InsertBody::Select(_, first),
             ..
         } => first.as_deref_mut(),
         _ => None,
-    };
+    })
+}
+
+type Parts<'a> = (&'a mut Option<UpsertIndex>, &'a mut UpsertDo);
+
+fn parts_from(mut next: Option<&mut Upsert>) -> impl Iterator<Item = Parts<'_>> {
     std::iter::from_fn(move || {
         let clause = next.take()?;
         next = clause.next.as_deref_mut();
         Some((&mut clause.index, &mut clause.do_clause))
     })
+}
+
+/// Returns the assigned values and the condition of each DO UPDATE clause.
+pub fn update_exprs(first: Option<&mut Upsert>) -> impl Iterator<Item = &mut Expr> {
+    let updates = parts_from(first).filter_map(|(_, action)| match action {
+        UpsertDo::Set { sets, where_clause } => {
+            let values = sets.iter_mut().map(|set| &mut *set.expr);
+            Some(values.chain(where_clause.as_deref_mut()))
+        }
+        UpsertDo::Nothing => None,
+    });
+    updates.flatten()
 }
 
 /// Returns the conflict targets of a statement.

@@ -1,5 +1,6 @@
 //! AST visitor: traverses every expression and query of a statement, each with its [`Scope`].
 
+mod closures;
 mod walk;
 
 use limbo_core::LimboError;
@@ -8,7 +9,15 @@ use turso_parser::ast::{Expr, Select, Stmt, Window};
 use super::scope::Scope;
 use walk::Walk;
 
+pub use closures::{all_exprs, any, exprs, selects, selects_done};
+pub use walk::{Mode, Node};
+
 pub type Result<T = ()> = std::result::Result<T, LimboError>;
+
+/// Rejects a statement.
+pub fn refuse<T>(message: impl Into<String>) -> Result<T> {
+    Err(LimboError::ParseError(message.into()))
+}
 
 /// Whether the traversal continues into the operands of an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,7 +26,13 @@ pub enum Descend {
     No,
 }
 
-/// The callbacks of a traversal.
+impl Descend {
+    pub fn unless(stops: bool) -> Self {
+        if stops { Self::No } else { Self::Yes }
+    }
+}
+
+/// The callbacks of a traversal. One that needs only one of them can be a [closure](closures).
 pub trait Visitor {
     /// Whether the visitor resolves column names. Building the scopes for that takes time.
     const NEEDS_NAMES: bool = true;

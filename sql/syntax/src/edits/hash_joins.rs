@@ -2,8 +2,8 @@
 
 use turso_parser::ast::{Expr, Name, Operator};
 
-use crate::ast::properties;
 use crate::ast::scope::{Scope, Source};
+use crate::edits::build;
 
 /// Returns a subquery that reads a table of the schema, and is always true.
 pub fn reading(source: &Source, scope: &Scope<'_>) -> Option<Expr> {
@@ -11,5 +11,5 @@ pub fn reading(source: &Source, scope: &Scope<'_>) -> Option<Expr> {
     let column = Box::new(Expr::Qualified(Name::exact(source.name.clone()), name));
     scope.column(&column)?;
     let always = Expr::Binary(column.clone(), Operator::Is, column);
-    Some(Expr::Subquery(Box::new(properties::select_value(always))))
+    Some(build::scalar(always))
 }

@@ -1,20 +1,17 @@
 //! Nesting of a query in the FROM clause of a new one, which has the same result.
 
-use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
+use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select};
 
 use crate::ast::naming::{number_duplicates, written};
 use crate::ast::patterns;
 use crate::ast::properties::{self, all_of};
 use crate::ast::scope::{Output, ResolvedColumn, Scope};
+use crate::edits::build;
 
 /// Replaces a query with `SELECT * FROM (query)`.
 pub fn nest(query: &mut Select) {
     let inner = std::mem::replace(query, properties::alone(OneSelect::Values(Vec::new())));
-    *query = all_of(SelectTable::Select {
-        select: inner,
-        alias: None,
-        lateral: false,
-    });
+    *query = all_of(build::derived(inner, None));
 }
 
 /// Like [`nest`], but lists the columns instead of `*` if they are known. `result` receives the position of each column
@@ -51,22 +48,12 @@ pub fn unique_names(outputs: &[Output]) -> Vec<String> {
 
 /// Gives an alias to each result column that is not a column of the query's tables, so that its name does not depend on the engine.
 fn name_expressions(query: &mut Select, outer: &Scope<'_>) {
-    let mut scope = Scope::for_query(query, outer);
+    let scope = Scope::for_first_arm(query, outer);
     let OneSelect::Select { columns, from, .. } = &mut query.body.select else {
         return;
     };
-    if let Some(from) = from {
-        scope.add_from(from);
-    }
     // A parenthesized join numbers the columns that share a name.
-    let is_nested = from
-        .as_ref()
-        .is_some_and(crate::ast::properties::has_nested_join);
-    // In a compound query, the engine numbers the duplicate names of a join in parentheses.
-    let has_group = from.iter().any(|from| {
-        let mut tables = std::iter::once(&from.select).chain(from.joins.iter().map(|it| &it.table));
-        tables.any(|it| matches!(**it, SelectTable::Sub(..)))
-    });
+    let is_nested = from.as_ref().is_some_and(properties::has_nested_join);
     let is_declared = |expr: &Expr| {
         let is_own = |found: ResolvedColumn<'_>| found.depth == 0 && found.column.is_some();
         !is_nested && patterns::is_column(expr) && scope.column(expr).is_none_or(is_own)
@@ -75,12 +62,6 @@ fn name_expressions(query: &mut Select, outer: &Scope<'_>) {
         let ResultColumn::Expr(expr, alias) = column else {
             continue;
         };
-        if has_group
-            && !alias.as_ref().is_some_and(As::is_explicit)
-            && let Some(found) = scope.column(expr).filter(|_| is_declared(expr))
-        {
-            *alias = Some(As::As(Name::exact(found.name().to_owned())));
-        }
         // A name that is not the text has been chosen by `subquery_column_names`, which adds the alias where it can.
         let is_named =
             |text: &As| written(expr).is_some_and(|it| it.as_str() == text.name().as_str());

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use ferrolite_sql_bytecode::Affinity;
-use turso_parser::ast::{Expr, FunctionTail, Literal, Name, OneSelect, Select};
+use turso_parser::ast::{Expr, Literal, OneSelect, Select};
 
 use crate::ast::properties;
 use crate::ast::scope::affinity::{ValueType, cast};
@@ -45,17 +45,7 @@ pub fn mixed_columns(arms: &[Rc<[Output]>]) -> Vec<usize> {
 }
 
 pub fn as_real(column: Expr) -> Expr {
-    let storage_class = Expr::FunctionCall {
-        name: Name::exact("typeof".to_owned()),
-        distinctness: None,
-        args: vec![Box::new(column.clone())],
-        order_by: Vec::new(),
-        within_group: Vec::new(),
-        filter_over: FunctionTail {
-            filter_clause: None,
-            over_clause: None,
-        },
-    };
+    let storage_class = ferrolite_sql_functions::expr("typeof", vec![column.clone()]);
     let integer = Expr::Literal(Literal::String("'integer'".to_owned()));
     let if_integer = Expr::Case {
         base: Some(Box::new(storage_class)),

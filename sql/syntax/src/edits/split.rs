@@ -17,11 +17,11 @@ use turso_parser::ast::{
 use super::build::{self, column};
 use crate::ast::aggregates::contents::{self, Clause, Contents, Shape};
 use crate::ast::aggregates::ownership::{Position, Query, Role};
-use crate::ast::json::may_have_subtype;
-use crate::ast::patterns::extreme;
+use crate::ast::json::{self, may_have_subtype};
+use crate::ast::patterns::{extreme, is_one_of};
 use crate::ast::scope::{Scope, aliased_in, collation};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::ast::{chains, properties};
+use crate::ast::{chains, equivalence, properties};
 use crate::edits::result_columns::{show_each, spell_out};
 
 /// What the subquery computes.
@@ -84,10 +84,6 @@ impl Visitor for Split {
     }
 }
 
-fn number(index: usize) -> Expr {
-    Expr::Literal(Literal::Numeric((index + 1).to_string()))
-}
-
 /// Returns the same value in a form that has no collation, and is not a column position.
 fn opaque(value: Expr) -> Expr {
     functions::expr("coalesce", vec![value, Expr::Literal(Literal::Null)])
@@ -120,7 +116,7 @@ pub fn sort_compound_by_position(select: &mut Select) {
             _ => None,
         });
         if let Some(index) = index {
-            *term = number(index);
+            *term = build::number(index + 1);
         }
     }
     select.order_by = order_by;
@@ -158,7 +154,7 @@ pub fn resolve_result_references(
                 .chunks(1)
                 .position(|column| aliased_in(column, name.as_str()).is_some())
         {
-            *term = number(index);
+            *term = build::number(index + 1);
         }
     }
     let columns = columns.clone();
@@ -378,10 +374,10 @@ impl Lift<'_> {
         let reference = self.lift(call);
         let has_subtype = self.keeps_subtype && extreme(call).is_some() && may_have_subtype(call);
         let name = contents::call(call).map_or("", |(name, ..)| name);
-        let is_one_of = |names: &[&str]| names.iter().any(|it| it.eq_ignore_ascii_case(name));
-        let value = if is_one_of(&["count", "sum", "avg", "total"]) {
+        let value = if is_one_of(name, &["count", "sum", "avg", "total"]) {
             reference
-        } else if self.keeps_subtype && is_one_of(&["json_group_array", "json_group_object"]) {
+        } else if self.keeps_subtype && is_one_of(name, &["json_group_array", "json_group_object"])
+        {
             functions::expr("json", vec![reference])
         } else if has_subtype {
             let subtype = self.lift(&functions::expr("subtype", vec![call.clone()]));
@@ -411,25 +407,14 @@ impl Lift<'_> {
             let former = lifted.find_map(|(index, expr)| (column(index) == *name).then_some(expr));
             // `show_each` has named the columns of the query itself.
             let former = former.filter(|_| is_in_subquery || alias.is_none());
-            let name = former.and_then(column_name);
+            let name = former.and_then(equivalence::column).map(|(_, name)| name);
             *alias = name.or(alias.as_ref().map(As::name)).cloned().map(As::As);
         }
     }
 }
 
-fn column_name(expr: &Expr) -> Option<&Name> {
-    match expr {
-        Expr::Id(name)
-        | Expr::Name(name)
-        | Expr::Qualified(_, name)
-        | Expr::DoublyQualified(_, _, name) => Some(name),
-        _ => None,
-    }
-}
-
 /// Whether an expression may return a value with the JSON subtype.
 fn is_json(expr: &Expr) -> bool {
-    let prefix = contents::call(expr).and_then(|(name, ..)| name.get(..4));
-    prefix.is_some_and(|prefix| prefix.eq_ignore_ascii_case("json"))
+    contents::call(expr).is_some_and(|(name, ..)| json::is_json(name))
         || matches!(expr, Expr::Binary(_, Operator::ArrowRight, _))
 }

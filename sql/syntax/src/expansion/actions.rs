@@ -13,11 +13,11 @@ use turso_parser::ast::{
     InsertBody, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
 };
 
-use super::{COMMAND, Measure, Size, refuse};
+use super::{COMMAND, Measure, Size};
 use crate::ast::scope::Scope;
-use crate::ast::tables::replaces_always;
-use crate::ast::visit::Result;
-use crate::ast::work_limit;
+use crate::ast::tables::{acts, has_action, replaces_always};
+use crate::ast::visit::{Result, refuse};
+use crate::ast::{upserts, work_limit};
 
 /// How deep triggers and actions may be nested: SQLite's own limit.
 const MAX_DEPTH: usize = 1_000;
@@ -107,10 +107,6 @@ impl Change<'_> {
     }
 }
 
-fn acts(action: RefAct) -> bool {
-    !matches!(action, RefAct::NoAction | RefAct::Restrict)
-}
-
 impl<'a> Search<'a> {
     fn insert(
         &mut self,
@@ -120,7 +116,7 @@ impl<'a> Search<'a> {
         upsert: Option<&Upsert>,
     ) -> Result {
         self.fire(schema, table, &Change::Insert)?;
-        for upsert in std::iter::successors(upsert, |upsert| upsert.next.as_deref()) {
+        for upsert in upserts::clauses(upsert) {
             if let UpsertDo::Set { sets, .. } = &upsert.do_clause {
                 self.update(schema, table, Some(ResolveType::Abort), sets)?;
             }
@@ -242,17 +238,14 @@ impl<'a> Search<'a> {
                         tbl_name,
                         sets,
                         ..
-                    } => this.update(
-                        schema_of(tbl_name.as_str()),
-                        tbl_name.as_str(),
-                        *or_conflict,
-                        sets,
-                    ),
-                    TriggerCmd::Delete { tbl_name, .. } => this.fire(
-                        schema_of(tbl_name.as_str()),
-                        tbl_name.as_str(),
-                        &Change::Delete,
-                    ),
+                    } => {
+                        let table = tbl_name.as_str();
+                        this.update(schema_of(table), table, *or_conflict, sets)
+                    }
+                    TriggerCmd::Delete { tbl_name, .. } => {
+                        let table = tbl_name.as_str();
+                        this.fire(schema_of(table), table, &Change::Delete)
+                    }
                     TriggerCmd::Select(_) => Ok(()),
                 })
         })
@@ -269,7 +262,7 @@ impl<'a> Search<'a> {
             {
                 for table in schema.tables(MAIN).filter_map(|table| table.btree()) {
                     let keys = table.foreign_keys.iter();
-                    for key in keys.filter(|key| acts(key.on_delete) || acts(key.on_update)) {
+                    for key in keys.filter(|key| has_action(key)) {
                         let parent = (is_temporary, key.parent_table.to_ascii_lowercase());
                         let child = (Arc::clone(&table), Arc::clone(key));
                         children.entry(parent).or_default().push(child);
@@ -291,14 +284,14 @@ impl<'a> Search<'a> {
             Change::Delete => true,
         };
         // Most statements fire nothing; they need no index of the foreign keys.
-        let has_action = |child: &Arc<Table>| match &**child {
-            Table::BTree(child) => child.foreign_keys.iter().any(|key| {
-                (acts(key.on_delete) || acts(key.on_update))
-                    && key.parent_table.eq_ignore_ascii_case(table)
-            }),
+        let acts_on = |child: &Arc<Table>| match &**child {
+            Table::BTree(child) => child
+                .foreign_keys
+                .iter()
+                .any(|key| has_action(key) && key.parent_table.eq_ignore_ascii_case(table)),
             _ => false,
         };
-        if self.children.is_none() && !schema.tables(MAIN).any(has_action) {
+        if self.children.is_none() && !schema.tables(MAIN).any(acts_on) {
             return Ok(());
         }
         for (child, key) in self.children(schema, table) {

@@ -3,14 +3,14 @@
 use std::cell::Cell;
 
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Literal, OneSelect, QualifiedName,
-    ResultColumn, Select, SelectTable, SortedColumn, With,
+    Expr, FromClause, JoinConstraint, Literal, OneSelect, QualifiedName, ResultColumn, Select,
+    SelectTable, SortedColumn, With,
 };
 
-use super::{Cte, IN_FROM, Measure, QUERY, Size, SizeScope, TABLE, refuse};
+use super::{Cte, IN_FROM, Measure, QUERY, Size, SizeScope, TABLE};
 use crate::ast::properties;
 use crate::ast::scope::{Bindings, MAX_COLUMNS, Relation, Scope};
-use crate::ast::visit::Result;
+use crate::ast::visit::{Result, refuse};
 
 /// The size of the result column at a position of GROUP BY or ORDER BY. `sizes` omits columns of one term.
 fn at_position(position: &str, sizes: &[(usize, Size)]) -> Size {
@@ -194,7 +194,6 @@ impl Measure<'_> {
         for join in &from.joins {
             let right = self.source(&join.table, scope, sources)?;
             size.add(right);
-            let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
             let shared = match &join.constraint {
                 Some(JoinConstraint::On(condition)) => {
                     sources.conditions.push(condition);
@@ -202,7 +201,7 @@ impl Measure<'_> {
                 }
                 Some(JoinConstraint::Using(columns)) => columns.len(),
                 // Without names only a lower bound of the width is known.
-                None if is_natural => right.columns.min(size.columns),
+                None if properties::is_natural(join.operator) => right.columns.min(size.columns),
                 None => 0,
             };
             size.columns = (size.columns + right.columns).saturating_sub(shared);

@@ -15,6 +15,7 @@ use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::LimboError;
 
 use super::balance_and_or::EditedText;
+use crate::ast::patterns::is_one_of;
 
 /// Reserved keywords that cannot end an expression.
 const BEFORE_NAMES: &[&str] = &[
@@ -223,10 +224,8 @@ pub fn with_quotes(sql: &str) -> Result<Option<EditedText>, LimboError> {
 }
 
 fn types(sql: &str) -> Types {
-    let mut words = Words::of(sql).skip_while(|word| {
-        let before = ["explain", "query", "plan"];
-        before.iter().any(|one| word.eq_ignore_ascii_case(one))
-    });
+    let mut words =
+        Words::of(sql).skip_while(|word| is_one_of(word, &["explain", "query", "plan"]));
     let mut next = || words.next().unwrap_or_default().to_ascii_lowercase();
     match next().as_str() {
         "alter" => Types::In(0),
@@ -241,9 +240,5 @@ fn types(sql: &str) -> Types {
 
 fn ends_expression(word: &str) -> bool {
     let is_word = word.starts_with(|c: char| c.is_alphanumeric() || "_$:@?".contains(c));
-    matches!(word, ")" | "]")
-        || is_word
-            && !BEFORE_NAMES
-                .iter()
-                .any(|known| word.eq_ignore_ascii_case(known))
+    matches!(word, ")" | "]") || is_word && !is_one_of(word, BEFORE_NAMES)
 }

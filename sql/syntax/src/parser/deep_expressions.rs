@@ -19,8 +19,7 @@ use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::Dialect;
 use limbo_core::SqliteDialect;
 use turso_parser::ast::{
-    As, Cmd, CreateTableBody, Expr, Literal, Name, OneSelect, ResultColumn, Select, SelectBody,
-    Stmt, Update,
+    As, Cmd, CreateTableBody, Expr, Name, OneSelect, ResultColumn, Select, Stmt, Update,
 };
 use turso_parser::token::TokenType;
 
@@ -131,15 +130,10 @@ fn expression(sql: &str) -> Option<Expr> {
         Err(error) if is_too_deep(&error) => statement(&sql)?.0,
         Err(_) => return None,
     };
-    let Cmd::Stmt(Stmt::Select(Select {
-        body:
-            SelectBody {
-                select: OneSelect::Select { mut columns, .. },
-                ..
-            },
-        ..
-    })) = parsed
-    else {
+    let Cmd::Stmt(Stmt::Select(query)) = parsed else {
+        return None;
+    };
+    let OneSelect::Select { mut columns, .. } = query.body.select else {
         return None;
     };
     match (columns.pop(), columns.pop()) {
@@ -183,7 +177,7 @@ impl<'a> Splice<'a> {
             let Expr::Binary(_, operator, _) = expression(&format!("a {operator} b"))? else {
                 return None;
             };
-            let left = std::mem::replace(chain, Expr::Literal(Literal::Null));
+            let left = std::mem::take(chain);
             *chain = Expr::Binary(Box::new(left), operator, Box::new(operand?));
         }
         Some(())

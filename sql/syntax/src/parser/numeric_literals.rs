@@ -6,11 +6,10 @@
 //!
 //! The engine accepts one at the start of an exponent. After a decimal point it ends the number, and begins an alias.
 
-use limbo_core::LimboError;
 use turso_parser::token::TokenType;
 
 use super::deep_expressions::tokens;
-use crate::ast::visit::Result;
+use crate::ast::visit::{Result, refuse};
 
 /// Whether a text may have a misplaced separator.
 pub fn may_apply(sql: &str) -> bool {
@@ -36,9 +35,7 @@ pub fn check(sql: &str) -> Result {
         let word = rest.split(|it: char| it != '_' && !it.is_alphanumeric());
         let whole = format!("{number}{}", word.take(1).collect::<String>());
         let token = whole.split(['+', '-']).next().unwrap_or_default();
-        return Err(LimboError::ParseError(format!(
-            "unrecognized token: \"{token}\""
-        )));
+        return refuse(format!("unrecognized token: \"{token}\""));
     }
     Ok(())
 }

@@ -6,11 +6,14 @@
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, FromClause, QualifiedName, Select, SelectTable, Stmt, Update};
 
+use crate::ast::aggregates::contents;
 use crate::ast::scope::Scope;
 use crate::ast::tables::keys_of;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, patterns, properties, row_values};
 use crate::stage::schema_features::SchemaFeatures;
+
+pub use crate::ast::from_clause::update_from;
 
 /// The constructs in a statement that may need a rewrite.
 #[derive(Debug, Default, Clone, Copy)]
@@ -30,7 +33,7 @@ pub struct Features {
     /// A table name after IN.
     pub in_table: bool,
     /// Aggregates, window functions, and what they appear with.
-    pub aggregates: crate::ast::aggregates::contents::Usage,
+    pub aggregates: contents::Usage,
     /// A row value, or a subquery that may have several columns.
     pub row_values: bool,
     /// A compound query.
@@ -105,14 +108,6 @@ pub fn is_operation(expr: &Expr) -> bool {
     )
 }
 
-/// Returns the FROM clause of an UPDATE.
-pub fn update_from(stmt: &mut Stmt) -> Option<&mut FromClause> {
-    match stmt {
-        Stmt::Update(update) => update.from.as_mut(),
-        _ => None,
-    }
-}
-
 impl Features {
     /// Returns empty features that do not look for what the schema lacks.
     pub fn given(schema_has: SchemaFeatures) -> Self {
@@ -131,12 +126,7 @@ impl Features {
         scope: &Scope<'_>,
         own: &mut impl OwnFeatures,
     ) -> Result {
-        self.has_with |= matches!(
-            stmt,
-            Stmt::Insert { with: Some(_), .. }
-                | Stmt::Delete { with: Some(_), .. }
-                | Stmt::Update(Update { with: Some(_), .. })
-        );
+        self.has_with |= matches!(properties::with_of(stmt), Some(Some(_)));
         self.is_select = matches!(stmt, Stmt::Select(_));
         self.queries = 0;
         if let Stmt::Update(Update { tbl_name, .. }) | Stmt::Delete { tbl_name, .. } = stmt {
@@ -187,10 +177,7 @@ impl Features {
         self.in_table |= matches!(expr, Expr::InTable { .. });
         self.in_subquery |= matches!(expr, Expr::InSelect { .. });
         self.subqueries |= self.in_table || self.in_subquery;
-        self.has_queries |= matches!(
-            expr,
-            Expr::Exists(_) | Expr::InSelect { .. } | Expr::Subquery(_)
-        );
+        self.has_queries |= contents::is_subquery(expr);
         self.aggregates.add_expr(expr);
     }
 

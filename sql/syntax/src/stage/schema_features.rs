@@ -7,10 +7,10 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::temporary::Schemas;
 use limbo_core::schema::{BTreeTable, Schema, Table};
-use turso_parser::ast::{RefAct, ResolveType, Stmt};
+use turso_parser::ast::{ResolveType, Stmt};
 
 use crate::ast::patterns;
-use crate::ast::tables::{has_deferred_actions, has_rowid};
+use crate::ast::tables::{has_action, has_deferred_actions, has_rowid};
 
 /// The objects that a schema may contain. Only `false` is conclusive.
 #[derive(Debug, Clone, Copy)]
@@ -62,10 +62,7 @@ impl SchemaFeatures {
 
     /// Returns whether REPLACE may resolve a conflict in a statement on the main schema, or in its triggers.
     pub fn may_replace(session: &SessionContext, stmt: &Stmt) -> bool {
-        if !matches!(
-            stmt,
-            Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
-        ) {
+        if patterns::target(stmt).is_none() {
             return false;
         }
         let has = session
@@ -81,7 +78,6 @@ impl SchemaFeatures {
             let mut tables = schema.tables(MAIN);
             tables.any(|table| matches!(&**table, Table::BTree(table) if test(table)))
         };
-        let acts = |action| !matches!(action, RefAct::NoAction | RefAct::Restrict);
         let replace = Some(ResolveType::Replace);
         let mut keys = schema.indexes(MAIN).flat_map(|index| &index.columns);
         Self {
@@ -104,10 +100,7 @@ impl SchemaFeatures {
                 let mut keys = table.foreign_keys.iter();
                 keys.any(|key| key.parent_table.eq_ignore_ascii_case(&table.name))
             }),
-            actions: any_table(&|table| {
-                let mut keys = table.foreign_keys.iter();
-                keys.any(|key| acts(key.on_delete) || acts(key.on_update))
-            }),
+            actions: any_table(&|table| table.foreign_keys.iter().any(|it| has_action(it))),
             deferred_actions: has_deferred_actions(schema),
         }
     }

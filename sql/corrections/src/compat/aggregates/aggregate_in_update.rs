@@ -13,10 +13,7 @@ use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::{ROWID, Scope};
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::edits::build::{self, column};
-use turso_parser::ast::{
-    As, Expr, FromClause, JoinOperator, JoinedSelectTable, Name, OneSelect, Operator,
-    QualifiedName, SelectTable, Stmt, Update,
-};
+use turso_parser::ast::{As, Expr, Name, Operator, QualifiedName, SelectTable, Stmt, Update};
 
 const VALUES: &str = "ferrolite_new_values";
 
@@ -66,26 +63,10 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         ..target.clone()
     };
     let table = SelectTable::Table(table, Some(As::As(name.clone())), update.indexed.take());
-    let others = match from.joins.is_empty() {
-        true => from.select,
-        false => Box::new(SelectTable::Sub(from, None)),
-    };
+    let from = build::from_target(table, Some(from));
     let same_row = Expr::Binary(Box::new(rowid), Operator::Equals, Box::new(key));
-    let select = properties::alone(OneSelect::Select {
-        distinctness: None,
-        columns,
-        from: Some(FromClause {
-            select: Box::new(table),
-            joins: vec![JoinedSelectTable {
-                operator: JoinOperator::Comma,
-                table: others,
-                constraint: None,
-            }],
-        }),
-        where_clause: update.where_clause.replace(Box::new(same_row)),
-        group_by: None,
-        window_clause: Vec::new(),
-    });
+    let condition = update.where_clause.replace(Box::new(same_row));
+    let select = properties::alone(build::filtered(columns, Some(from), condition));
     update.from = Some(build::from_subquery(select, Name::exact(VALUES.to_owned())));
     Ok(())
 }

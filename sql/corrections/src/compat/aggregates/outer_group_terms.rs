@@ -14,7 +14,7 @@ use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
 use ferrolite_sql_syntax::edits::{build, split};
-use turso_parser::ast::{Expr, JoinedSelectTable, Name, OneSelect, Select, SortedColumn};
+use turso_parser::ast::{Expr, Name, OneSelect, Select, SortedColumn};
 
 use super::outer_aggregates::group_terms;
 
@@ -90,11 +90,7 @@ impl OuterGroupTerms {
         let row = properties::alone(properties::plain(build::columns(values), None));
         let row = build::from_subquery(row, name);
         match from {
-            Some(from) => from.joins.push(JoinedSelectTable {
-                operator: properties::CROSS,
-                table: row.select,
-                constraint: None,
-            }),
+            Some(from) => from.joins.push(build::join(properties::CROSS, row.select)),
             None => *from = Some(row),
         }
         Ok(())

@@ -9,7 +9,7 @@
 
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::edits::nesting::nest;
 use turso_parser::ast::{
     As, CompoundOperator, CompoundSelect, Expr, InsertBody, Name, OneSelect, ResultColumn, Select,
@@ -51,23 +51,12 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     {
         return Ok(());
     }
-    visit::statement(stmt, scope, &mut AggregateValues)
-}
-
-struct AggregateValues;
-
-impl Visitor for AggregateValues {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+    visit::selects(stmt, scope, Mode::SYNTAX, |query, outer| {
         for arm in properties::members(query) {
             if aggregates(arm, outer)?
                 && let OneSelect::Values(rows) = arm
             {
-                let mut rows = std::mem::take(rows).into_iter().map(|row| {
-                    let values = row.into_iter().map(|value| *value);
-                    select_row(values)
-                });
+                let mut rows = std::mem::take(rows).into_iter().map(select_row);
                 let Some(first) = rows.next() else {
                     continue;
                 };
@@ -83,20 +72,13 @@ impl Visitor for AggregateValues {
             }
         }
         Ok(())
-    }
+    })
 }
 
-fn select_row(values: impl Iterator<Item = Expr>) -> OneSelect {
-    let columns = values.zip(1_usize..).map(|(value, nth)| {
+fn select_row(values: impl IntoIterator<Item = Box<Expr>>) -> OneSelect {
+    let columns = values.into_iter().zip(1_usize..).map(|(value, nth)| {
         let name = Name::exact(format!("column{nth}"));
-        ResultColumn::Expr(Box::new(value), Some(As::As(name)))
+        ResultColumn::Expr(value, Some(As::As(name)))
     });
-    OneSelect::Select {
-        distinctness: None,
-        columns: columns.collect(),
-        from: None,
-        where_clause: None,
-        group_by: None,
-        window_clause: Vec::new(),
-    }
+    properties::plain(columns.collect(), None)
 }

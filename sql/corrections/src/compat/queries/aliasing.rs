@@ -11,8 +11,7 @@
 use ferrolite_sql_syntax::ast::naming::{self, Naming};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Scope, aliased_in};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, refuse};
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, UnaryOperator};
 
 /// Names the result columns of a query for which `name_of` returns a name. It receives the position, the expression
@@ -41,29 +40,25 @@ pub(crate) fn name_columns(
     if wanted.is_empty() {
         return Ok(());
     }
-    let mentions = Mentions::in_clauses(query, outer)?;
-    let mut scope = Scope::for_query(query, outer);
-    let OneSelect::Select { columns, from, .. } = &mut query.body.select else {
+    let mentions = mentions(query, outer)?;
+    let scope = Scope::for_first_arm(query, outer);
+    let OneSelect::Select { columns, .. } = &mut query.body.select else {
         return Ok(());
     };
-    if let Some(from) = from {
-        scope.add_from(from);
-    }
     for (position, name, is_aliased) in wanted {
         let Some(ResultColumn::Expr(expr, alias)) = columns.get_mut(position) else {
             continue;
         };
         let is_same = is_name(unwrapped(expr), &name);
         let mut uses = mentions
-            .0
             .iter()
             .filter(|it| it.0.eq_ignore_ascii_case(&name));
         if uses.any(|(_, is_own)| is_aliased || !is_own && !is_same) {
             // The engine uses an implicit name for any expression but a column.
             if scope.column(expr).is_some_and(|it| it.column.is_none()) {
-                return Err(LimboError::ParseError(format!(
+                return refuse(format!(
                     "ambiguous column name: {name}; give the rowid an alias with AS"
-                )));
+                ));
             }
             *alias = Some(As::ImplicitColumnName(Name::exact(name)));
             continue;
@@ -105,37 +100,29 @@ fn keep_column(term: &mut Expr, name: &str, scope: &Scope<'_>) {
     }
 }
 
-/// The unqualified names in the clauses of a query, and whether each is a column of that query or of one inside it.
-struct Mentions<'s, 'a>(Vec<(String, bool)>, &'s Scope<'a>);
-
-impl<'s, 'a> Mentions<'s, 'a> {
-    fn in_clauses(query: &mut Select, outer: &'s Scope<'a>) -> Result<Self> {
-        let mut mentions = Self(Vec::new(), outer);
-        let OneSelect::Select { columns, .. } = &mut query.body.select else {
-            return Ok(mentions);
-        };
-        // Aliases are not in scope in the result itself, nor in the other arms.
-        let results = std::mem::take(columns);
-        let arms = std::mem::take(&mut query.body.compounds);
-        let visited = visit::select(query, outer, &mut mentions);
-        query.body.compounds = arms;
-        if let OneSelect::Select { columns, .. } = &mut query.body.select {
-            *columns = results;
-        }
-        visited.map(|()| mentions)
-    }
-}
-
-impl Visitor for Mentions<'_, '_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+/// Returns the unqualified names in the clauses of a query, and whether each is a column of that query or of one
+/// inside it.
+fn mentions(query: &mut Select, outer: &Scope<'_>) -> Result<Vec<(String, bool)>> {
+    let mut mentions = Vec::new();
+    let OneSelect::Select { columns, .. } = &mut query.body.select else {
+        return Ok(mentions);
+    };
+    // Aliases are not in scope in the result itself, nor in the other arms.
+    let results = std::mem::take(columns);
+    let arms = std::mem::take(&mut query.body.compounds);
+    let visited = visit::all_exprs(query, outer, Mode::NAMES, |expr, scope| {
         if let Expr::Id(name) | Expr::Name(name) = expr {
             let found = scope.find(None, name.as_str());
-            let is_own = found.is_some_and(|it| !self.1.has(it.source));
+            let is_own = found.is_some_and(|it| !outer.has(it.source));
             // The name is an alias of a query further in.
-            if !scope.is_alias(name.as_str()) || self.1.is_alias(name.as_str()) {
-                self.0.push((name.as_str().to_owned(), is_own));
+            if !scope.is_alias(name.as_str()) || outer.is_alias(name.as_str()) {
+                mentions.push((name.as_str().to_owned(), is_own));
             }
         }
-        Ok(Descend::Yes)
+    });
+    query.body.compounds = arms;
+    if let OneSelect::Select { columns, .. } = &mut query.body.select {
+        *columns = results;
     }
+    visited.map(|()| mentions)
 }

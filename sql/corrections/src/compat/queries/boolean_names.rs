@@ -10,12 +10,12 @@
 use ferrolite_sql_syntax::ast::naming::{self, written};
 use ferrolite_sql_syntax::ast::patterns::{boolean_word, is_boolean_word};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Node, Result};
 use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_syntax::edits::nesting::nest_with;
 use turso_parser::ast::{
-    As, CreateTableBody, Expr, IndexedColumn, Name, OneSelect, ResultColumn, Select, SelectTable,
-    Stmt, With,
+    As, CreateTableBody, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt, With,
 };
 
 /// Whether a query may return such a column.
@@ -58,7 +58,7 @@ pub(crate) fn is_listed(with: Option<&With>) -> bool {
 }
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    visit::statement(stmt, scope, &mut BooleanNames)?;
+    rename_inside(stmt, scope)?;
     if let Some(Some(with)) = properties::with_of(stmt) {
         rename_ctes(with, scope);
     }
@@ -77,31 +77,19 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     Ok(())
 }
 
-/// Renames the columns of the queries inside a query.
-pub(crate) fn rename_inside(query: &mut Select, outer: &Scope<'_>) -> Result {
-    visit::select(query, outer, &mut BooleanNames)
-}
-
-struct BooleanNames;
-
-impl Visitor for BooleanNames {
-    const NEEDS_NAMES: bool = false;
-    const NEEDS_DEFINED: bool = true;
-
-    fn select_done(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+/// Renames the columns of the queries inside a statement or a query.
+pub(crate) fn rename_inside(node: &mut impl Node, outer: &Scope<'_>) -> Result {
+    visit::selects_done(node, outer, Mode::CTES, |query, outer| {
         let mut scope = Scope::within(outer);
         if let Some(with) = &mut query.with {
             rename_ctes(with, outer);
             scope.define(with);
         }
-        if is_renaming(query) {
-            return Ok(());
-        }
-        for from in from_clause::froms(query) {
-            from_clause::tables(from, &mut |table| rename_table(table, &scope));
+        if !is_renaming(query) {
+            from_clause::each_table(query, |table| rename_table(table, &scope));
         }
         Ok(())
-    }
+    })
 }
 
 /// Whether a rule has nested a query in this one, which reads such a column by its name. No client can write that
@@ -149,16 +137,11 @@ fn new_names(query: &Select, scope: &Scope<'_>) -> Option<Vec<String>> {
 
 /// Uses column lists, because a recursive query cannot be nested.
 fn rename_ctes(with: &mut With, outer: &Scope<'_>) {
-    let mut scope = Scope::within(outer);
-    scope.define(with);
+    let scope = Scope::for_with(Some(with), outer);
     for table in &mut with.ctes {
         if table.columns.is_empty() {
             let names = new_names(&table.select, &scope).into_iter().flatten();
-            table.columns.extend(names.map(|name| IndexedColumn {
-                col_name: Name::exact(name),
-                collation_name: None,
-                order: None,
-            }));
+            table.columns = names.map(Name::exact).map(build::listed).collect();
         }
         for (at, column) in table.columns.iter_mut().enumerate() {
             if is_boolean_word(column.col_name.as_str()) {

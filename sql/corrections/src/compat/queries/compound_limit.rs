@@ -16,11 +16,10 @@ use ferrolite_sql_syntax::ast::properties::all_of;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor, refuse};
 use ferrolite_sql_syntax::ast::{from_clause, row_values};
 use ferrolite_sql_syntax::edits::nesting::nest_with;
 use ferrolite_sql_syntax::edits::result_columns::show_each;
-use limbo_core::LimboError;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     Expr, Limit, Literal, OneSelect, QualifiedName, Select, SelectTable, Stmt, With,
@@ -95,11 +94,10 @@ fn check_collations(left: &Expr, query: &Select, outer: &Scope<'_>) -> Result {
             _ => first.collation != last.collation,
         };
         if differs {
-            return Err(LimboError::ParseError(
+            return refuse(
                 "a subquery in the LIMIT of a compound query after IN is not supported if its last part determines \
-                 the collation; add COLLATE to the left side of IN"
-                    .to_owned(),
-            ));
+                 the collation; add COLLATE to the left side of IN",
+            );
         }
     }
     Ok(())

@@ -10,21 +10,16 @@
 
 use ferrolite_sql_syntax::ast::scope::affinity::with_affinity;
 use ferrolite_sql_syntax::ast::scope::{self, Scope};
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::edits::nesting::{nest, nest_with};
-use turso_parser::ast::{Expr, Select};
+use turso_parser::ast::{Expr, Select, Stmt};
 
-pub(crate) struct CompoundSubquery;
-
-impl Visitor for CompoundSubquery {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            Expr::Subquery(query) if is_compound(query) => nest_operand(query, scope),
-            Expr::Exists(query) if is_compound(query) => nest(query),
-            _ => {}
-        }
-        Ok(Descend::Yes)
-    }
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::all_exprs(stmt, scope, Mode::NAMES, |expr, scope| match expr {
+        Expr::Subquery(query) if is_compound(query) => nest_operand(query, scope),
+        Expr::Exists(query) if is_compound(query) => nest(query),
+        _ => {}
+    })
 }
 
 pub(crate) fn is_compound(query: &Select) -> bool {

@@ -7,10 +7,10 @@
 //! The engine lets no table hide a table-valued function, so the function has another name.
 
 use ferrolite_sql_runtime::context::attached::has_relation;
+use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
-use ferrolite_sql_syntax::ast::{from_clause, properties};
-use turso_parser::ast::{As, Name, OneSelect, Select, SelectTable};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use turso_parser::ast::{As, Name, SelectTable, Stmt};
 
 const NAME: &str = "dbstat";
 
@@ -20,12 +20,10 @@ pub(crate) fn may_apply(table: &SelectTable) -> bool {
             && name.namespace.as_ref().is_none_or(|it| it.as_str().eq_ignore_ascii_case("main")))
 }
 
-pub(crate) struct Dbstat;
-
-impl Visitor for Dbstat {
-    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::selects(stmt, scope, Mode::NAMES, |select, outer| {
         let scope = Scope::for_query(select, outer);
-        let mut rename = |table: &mut SelectTable| {
+        from_clause::each_table(select, |table| {
             if may_apply(table)
                 && let SelectTable::Table(name, alias, _) | SelectTable::TableCall(name, _, alias) =
                     table
@@ -36,15 +34,7 @@ impl Visitor for Dbstat {
                     std::mem::replace(&mut name.name, Name::exact(format!("pragma_{NAME}")));
                 alias.get_or_insert(As::As(written));
             }
-        };
-        for member in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from), ..
-            } = member
-            {
-                from_clause::tables(from, &mut rename);
-            }
-        }
+        });
         Ok(())
-    }
+    })
 }

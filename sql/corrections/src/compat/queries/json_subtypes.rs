@@ -21,39 +21,28 @@ use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::scope::collation::{explicit, like_column};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::edits::result_columns::show_each;
 use turso_parser::ast::{Expr, OneSelect, Select, Stmt};
 
 /// Returns whether the statement may have new subqueries.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
-    let mut rule = JsonSubtypes {
-        has_elements: false,
-    };
-    visit::statement(stmt, scope, &mut rule)?;
-    if rule.has_elements {
-        inline_ctes::rewrite(stmt, scope)?;
-        elements::rewrite(stmt, scope)?;
-    }
-    Ok(rule.has_elements)
-}
-
-struct JsonSubtypes {
-    /// The statement calls `subtype()` on `value` of `json_each()` in a subquery.
-    has_elements: bool,
-}
-
-impl Visitor for JsonSubtypes {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+    // Whether the statement calls `subtype()` on `value` of `json_each()` in a subquery.
+    let mut has_elements = false;
+    visit::all_exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         if asked(expr).is_some_and(|it| is_column(it) && is_element(it, scope)) {
-            self.has_elements = true;
+            has_elements = true;
         } else if reads_subtype(expr)
             && let Expr::FunctionCall { args, .. } = expr
         {
             args.iter_mut().for_each(|it| correct(it, scope));
         }
-        Ok(Descend::Yes)
+    })?;
+    if has_elements {
+        inline_ctes::rewrite(stmt, scope)?;
+        elements::rewrite(stmt, scope)?;
     }
+    Ok(has_elements)
 }
 
 fn subtype_of(value: Expr) -> Expr {
@@ -145,8 +134,7 @@ fn correct_results(query: &mut Select, outer: &Scope<'_>) {
     if let OneSelect::Select { columns, from, .. } = &mut query.body.select
         && query.body.compounds.is_empty()
     {
-        let mut scope = Scope::within(&around);
-        from.iter().for_each(|from| scope.add_from(from));
+        let scope = Scope::for_from(from.as_ref(), &around);
         show_each(columns, &scope);
         for value in properties::shown(columns) {
             let written = value.clone();

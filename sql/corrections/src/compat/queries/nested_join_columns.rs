@@ -8,59 +8,44 @@
 //! The engine has the same order. But other rules treat the tables of a join without an alias as those of the
 //! enclosing FROM clause, and would expand `*` in the order of these tables.
 
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Node, Result};
+use ferrolite_sql_syntax::ast::{from_clause, properties};
 use turso_parser::ast::{
-    As, FromClause, JoinConstraint, JoinOperator, JoinType, JoinedSelectTable, Name, OneSelect,
-    ResultColumn, Select, SelectTable,
+    As, FromClause, JoinConstraint, JoinedSelectTable, Name, ResultColumn, SelectTable,
 };
 
-#[derive(Default)]
-pub(crate) struct NestedJoinColumns {
-    count: usize,
-}
-
-impl Visitor for NestedJoinColumns {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for arm in properties::members(select) {
-            if let OneSelect::Select {
-                columns,
-                from: Some(from),
-                ..
-            } = arm
-                && columns.iter().any(|it| matches!(it, ResultColumn::Star))
-            {
-                self.add_aliases(from);
+pub(crate) fn rewrite(node: &mut impl Node, scope: &Scope<'_>) -> Result {
+    let mut count = 0;
+    visit::selects(node, scope, Mode::SYNTAX, |select, _| {
+        for (columns, from, _) in from_clause::arms(select) {
+            if columns.contains(&ResultColumn::Star) {
+                add_aliases(from, &mut count);
             }
         }
         Ok(())
-    }
+    })
 }
 
-impl NestedJoinColumns {
-    /// Returns whether a FROM clause merges columns. Parentheses around its first tables have no effect.
-    fn add_aliases(&mut self, from: &mut FromClause) -> bool {
-        let mut merges = match &mut *from.select {
-            SelectTable::Sub(inner, _) => self.add_aliases(inner),
-            _ => false,
-        };
-        for join in &mut from.joins {
-            merges |= is_merging(join);
-            if let SelectTable::Sub(inner, alias) = &mut *join.table
-                && self.add_aliases(inner)
-            {
-                self.count += 1;
-                alias.get_or_insert_with(|| As::As(Name::exact(format!("join {}", self.count))));
-            }
+/// Returns whether a FROM clause merges columns. Parentheses around its first tables have no effect.
+fn add_aliases(from: &mut FromClause, count: &mut usize) -> bool {
+    let mut merges = match &mut *from.select {
+        SelectTable::Sub(inner, _) => add_aliases(inner, count),
+        _ => false,
+    };
+    for join in &mut from.joins {
+        merges |= is_merging(join);
+        if let SelectTable::Sub(inner, alias) = &mut *join.table
+            && add_aliases(inner, count)
+        {
+            *count += 1;
+            alias.get_or_insert_with(|| As::As(Name::exact(format!("join {count}"))));
         }
-        merges
     }
+    merges
 }
 
 fn is_merging(join: &JoinedSelectTable) -> bool {
     matches!(join.constraint, Some(JoinConstraint::Using(_)))
-        || matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL))
+        || properties::is_natural(join.operator)
 }

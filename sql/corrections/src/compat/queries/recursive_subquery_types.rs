@@ -9,37 +9,39 @@
 //! [flattens](ferrolite_sql_syntax::ast::flattening) the subquery. The `coalesce()` is one that [compares like a column](like_column).
 
 use ferrolite_sql_syntax::ast::flattening::{self, Arm, Flattening, Treatment};
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::core;
 use ferrolite_sql_syntax::ast::scope::collation::like_column;
 use ferrolite_sql_syntax::ast::scope::{self, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
+use ferrolite_sql_syntax::ast::{from_clause, properties};
 use ferrolite_sql_syntax::edits::nesting::nest_with;
 use turso_parser::ast::{
     Expr, Materialized, Name, OneSelect, Select, SelectTable, Stmt, UnaryOperator, With,
 };
 
 pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
-    if let Some(Some(with)) = properties::with_of(stmt) {
-        in_with(with, outer)?;
-    }
-    visit::statement(stmt, outer, &mut Definitions)
+    each_recursive_with(stmt, outer, in_with)
 }
 
-struct Definitions;
-
-impl Visitor for Definitions {
-    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
-        query.with.iter_mut().try_for_each(|it| in_with(it, outer))
-    }
+/// Calls `edit` for each WITH of a statement that has a recursive table, the outer ones first.
+pub(crate) fn each_recursive_with(
+    stmt: &mut Stmt,
+    outer: &Scope<'_>,
+    edit: fn(&mut With, &Scope<'_>) -> Result,
+) -> Result {
+    let is_recursive = |with: &With| with.ctes.iter().any(|it| scope::initial_arms(it).is_some());
+    let edit = |with: &mut Option<With>, outer: &Scope<'_>| match with {
+        Some(with) if is_recursive(with) => edit(with, outer),
+        _ => Ok(()),
+    };
+    properties::with_of(stmt).map_or(Ok(()), |with| edit(with, outer))?;
+    visit::selects(stmt, outer, Mode::NAMES, |query, outer| {
+        edit(&mut query.with, outer)
+    })
 }
 
 fn in_with(with: &mut With, outer: &Scope<'_>) -> Result {
-    if !with.ctes.iter().any(|it| scope::initial_arms(it).is_some()) {
-        return Ok(());
-    }
-    let mut around = Scope::within(outer);
-    around.define(with);
+    let around = Scope::for_with(Some(with), outer);
     for table in &mut with.ctes {
         if scope::initial_arms(table).is_some() {
             let untyped = Scope::without_types(&table.tbl_name, &around);
@@ -89,10 +91,7 @@ impl Visitor for Subqueries<'_> {
         }
         let decisions = self.decisions.pop().unwrap_or_default();
         for (arm, decided) in properties::members(query).zip(decisions) {
-            let OneSelect::Select {
-                from: Some(from), ..
-            } = arm
-            else {
+            let Some((_, from, _)) = from_clause::of_arm(arm) else {
                 continue;
             };
             for ((table, _), treatment) in properties::tables(from).zip(decided) {
@@ -108,13 +107,7 @@ impl Visitor for Subqueries<'_> {
 impl Subqueries<'_> {
     /// Gives the columns of a subquery the types that they have in `around`.
     fn pin_types(&self, query: &mut Select, around: &Scope<'_>) -> Result {
-        let mut search = ReturnsColumn {
-            of: self,
-            around,
-            found: false,
-        };
-        visit::select(query, around, &mut search)?;
-        if search.found {
+        if self.returns_column(query, around)? {
             let outputs = around.outputs(query);
             nest_with(query, around, |at, column| {
                 match outputs.get(at).and_then(|it| it.value.zip(it.collation)) {
@@ -125,33 +118,31 @@ impl Subqueries<'_> {
         }
         Ok(())
     }
-}
 
-/// Finds a result column that has the affinity or collation of a column of the recursive reference.
-struct ReturnsColumn<'a> {
-    of: &'a Subqueries<'a>,
-    around: &'a Scope<'a>,
-    found: bool,
-}
-
-impl Visitor for ReturnsColumn<'_> {
-    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
-        let around = Scope::for_query(query, outer);
-        for arm in properties::members(query) {
-            let mut scope = Scope::within(&around);
-            let values: Vec<&mut Expr> = match arm {
-                OneSelect::Select { columns, from, .. } => {
-                    from.iter().for_each(|from| scope.add_from(from));
-                    properties::shown(columns).collect()
-                }
-                OneSelect::Values(rows) => rows.iter_mut().flatten().map(|it| &mut **it).collect(),
-            };
-            let mut columns = values.iter().filter_map(|it| scope.column(operand(it)));
-            self.found |= columns.any(|it| {
-                self.around.has(it.source) && self.of.untyped.is_cte(self.of.table, it.source)
-            });
-        }
-        Ok(())
+    /// Whether a result column has the affinity or collation of a column of the recursive reference.
+    fn returns_column(&self, query: &mut Select, enclosing: &Scope<'_>) -> Result<bool> {
+        let mut found = false;
+        visit::selects(query, enclosing, Mode::NAMES, |query, outer| {
+            let around = Scope::for_query(query, outer);
+            for arm in properties::members(query) {
+                let mut scope = Scope::within(&around);
+                let values: Vec<&mut Expr> = match arm {
+                    OneSelect::Select { columns, from, .. } => {
+                        from.iter().for_each(|from| scope.add_from(from));
+                        properties::shown(columns).collect()
+                    }
+                    OneSelect::Values(rows) => {
+                        rows.iter_mut().flatten().map(|it| &mut **it).collect()
+                    }
+                };
+                let mut columns = values.iter().filter_map(|it| scope.column(operand(it)));
+                found |= columns.any(|it| {
+                    enclosing.has(it.source) && self.untyped.is_cte(self.table, it.source)
+                });
+            }
+            Ok(())
+        })?;
+        Ok(found)
     }
 }
 

@@ -13,13 +13,12 @@
 //! its name as an alias, so an otherwise ambiguous name is qualified. In a compound query, `t.a` becomes a position.
 
 use ferrolite_sql_syntax::ast::scope::{self, ResolvedColumn, Scope, is_rowid};
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::ast::{patterns, properties};
+use ferrolite_sql_syntax::edits::build;
 use turso_parser::ast::{
-    Expr, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
+    Expr, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, Stmt, UnaryOperator,
 };
-
-pub(crate) struct SortTerms;
 
 /// Whether a query may have such a term. This test does not resolve names.
 pub(crate) fn may_apply(query: &mut Select) -> bool {
@@ -92,11 +91,11 @@ fn plain_spelling(term: &Expr) -> Option<Expr> {
                     Some(Expr::Collate(Box::new(operand), collation.clone()))
                 }
                 Expr::Parenthesized(_) => plain_spelling(inner),
-                _ => integer(inner).map(literal),
+                _ => integer(inner).map(build::number),
             },
             _ => None,
         },
-        _ => integer(term).map(literal),
+        _ => integer(term).map(build::number),
     }
 }
 
@@ -116,12 +115,8 @@ fn integer(expr: &Expr) -> Option<i32> {
     }
 }
 
-fn literal(position: impl ToString) -> Expr {
-    Expr::Literal(Literal::Numeric(position.to_string()))
-}
-
-impl Visitor for SortTerms {
-    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::selects(stmt, scope, Mode::NAMES, |query, outer| {
         each_term(query, |term| {
             if let Some(plain) = plain_spelling(term) {
                 *term = plain;
@@ -141,10 +136,7 @@ impl Visitor for SortTerms {
             let OneSelect::Select { columns, from, .. } = arm else {
                 continue;
             };
-            let mut scope = Scope::within(&around);
-            if let Some(from) = from {
-                scope.add_from(from);
-            }
+            let scope = Scope::for_from(from.as_ref(), &around);
             let Some(results) = expand(columns, &scope) else {
                 break;
             };
@@ -158,7 +150,7 @@ impl Visitor for SortTerms {
         }
         query.order_by = order_by;
         Ok(())
-    }
+    })
 }
 
 /// A result column, after `*` has been expanded.
@@ -229,7 +221,7 @@ fn match_starred(term: &mut Expr, results: &[Expanded<'_>], scope: &Scope<'_>) {
     // A column that USING merges may take its value from another table.
     let has_merged = scope.sources.iter().any(|source| !source.merged.is_empty());
     *term = if has_merged || table.is_empty() || scope.candidates(Some(table)).count() > 1 {
-        literal(at + 1)
+        build::number(at + 1)
     } else {
         Expr::Qualified(Name::exact(table.clone()), Name::exact(name.to_owned()))
     };
@@ -255,6 +247,6 @@ fn match_column(term: &mut Expr, results: &[Expanded<'_>], scope: &Scope<'_>) ->
     let Some(at) = columns.position(|column| column.is_some_and(is_it)) else {
         return false;
     };
-    *term = literal(at + 1);
+    *term = build::number(at + 1);
     true
 }

@@ -7,6 +7,7 @@
 //! Such a subquery [has become a function call](crate::compat::upsert_subquery), which the engine would run for each
 //! row. The program keeps its first result in a register instead.
 
+use ferrolite_sql_bytecode::instructions::copy;
 use ferrolite_sql_bytecode::programs::{self, goto, instructions, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
@@ -33,18 +34,13 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let calls = calls.filter_map(|(address, it)| Some((address, result(it)?)));
     for (address, result) in calls.collect::<Vec<_>>() {
         let (start, saved) = (programs::len(program), programs::allocate(program, 1));
-        let copy = |src_reg, dst_reg| Insn::Copy {
-            src_reg,
-            dst_reg,
-            extra_amount: 0,
-        };
         let block = [
             Insn::Once {
                 target_pc_when_reentered: target(start + 3),
             },
             programs::replace(program, address, goto(start))?,
-            copy(result, saved),
-            copy(saved, result),
+            copy(result, saved, 1),
+            copy(saved, result, 1),
             goto(address + 1),
         ];
         programs::append(program, block);

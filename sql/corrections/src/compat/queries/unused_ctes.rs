@@ -4,17 +4,13 @@ use std::collections::HashSet;
 
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Select, With};
 
 /// Removes the unused common table expressions of each query.
-pub(crate) struct RemoveUnusedCtes;
-
-impl Visitor for RemoveUnusedCtes {
-    const NEEDS_NAMES: bool = false;
-
-    fn select_done(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+pub(crate) fn remove(query: &mut Select, scope: &Scope<'_>) -> Result {
+    visit::selects_done(query, scope, Mode::SYNTAX, |query, outer| {
         let mut with = query.with.take();
         if with.is_some() {
             let references = TableReferences::within(query, outer.schema)?;
@@ -22,7 +18,7 @@ impl Visitor for RemoveUnusedCtes {
         }
         query.with = with;
         Ok(())
-    }
+    })
 }
 
 /// Keeps the definitions that `references` reach, directly or through other definitions.

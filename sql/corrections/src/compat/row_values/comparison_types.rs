@@ -14,8 +14,7 @@ use ferrolite_sql_syntax::ast::row_values::{unwrapped, values};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::scope::affinity::{compares_like, with_affinity};
 use ferrolite_sql_syntax::ast::scope::collation::like_column;
-use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use turso_parser::ast::Expr;
 
 /// Corrects a comparison of a row subquery with another row.
@@ -25,11 +24,10 @@ pub(super) fn correct(query: &Expr, other: &mut Expr, scope: &Scope<'_>) -> Resu
     let mut pairs = pairs.map(|(own, theirs)| own.zip(theirs));
     if values(other).is_none() {
         return match pairs.any(|it| it.is_some_and(|(one, other)| converts(one, other))) {
-            true => Err(LimboError::ParseError(
+            true => refuse(
                 "two row subqueries that call a nondeterministic function such as random() cannot be compared if \
-                 their columns have different types: move one of them into FROM, and list its columns"
-                    .to_owned(),
-            )),
+                 their columns have different types: move one of them into FROM, and list its columns",
+            ),
             false => Ok(()),
         };
     }

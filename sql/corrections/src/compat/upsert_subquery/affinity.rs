@@ -7,7 +7,7 @@ use ferrolite_sql_functions as functions;
 use ferrolite_sql_syntax::ast::row_values::width;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::scope::affinity::{cast, with_affinity};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use turso_parser::ast::{Expr, Stmt};
 
 const MARKER: &str = "ferrolite_unconverted";
@@ -38,15 +38,7 @@ pub(super) fn marked(value: Expr, affinity: Option<Affinity>) -> Expr {
 
 /// Replaces the markers in a query that has been parsed again.
 pub fn restore(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    visit::statement(stmt, scope, &mut Restore)
-}
-
-struct Restore;
-
-impl Visitor for Restore {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+    visit::all_exprs(stmt, scope, Mode::SYNTAX, |expr, scope| {
         if let Expr::Cast { expr: call, .. } = &*expr
             && let Expr::FunctionCall { name, args, .. } = &**call
             && let (MARKER, [value]) = (name.as_str(), args.as_slice())
@@ -54,6 +46,5 @@ impl Visitor for Restore {
         {
             *expr = with_affinity((**value).clone(), affinity);
         }
-        Ok(Descend::Yes)
-    }
+    })
 }

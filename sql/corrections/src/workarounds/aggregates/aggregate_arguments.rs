@@ -15,8 +15,7 @@ use ferrolite_sql_functions::application::session;
 use ferrolite_sql_runtime::engine::packed;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor, refuse};
 use turso_parser::ast::{Distinctness, Expr, Literal, Name};
 
 pub(crate) struct AggregateArguments;
@@ -55,8 +54,7 @@ impl Visitor for AggregateArguments {
         {
             // Packed values that differ in type or case would count as distinct.
             if *distinctness == Some(Distinctness::Distinct) {
-                let message = "DISTINCT is not supported for an aggregate of a connection";
-                return Err(LimboError::ParseError(message.to_owned()));
+                return refuse("DISTINCT is not supported for an aggregate of a connection");
             }
             let called = Expr::Literal(Literal::String(format!("'{}'", name.as_str())));
             let all = [called].into_iter().chain(args.drain(..).map(|it| *it));
@@ -70,8 +68,7 @@ impl Visitor for AggregateArguments {
             && args.len() > 1
         {
             if *distinctness == Some(Distinctness::Distinct) {
-                let message = "DISTINCT aggregates must have exactly one argument";
-                return Err(LimboError::ParseError(message.to_owned()));
+                return refuse("DISTINCT aggregates must have exactly one argument");
             }
             let several = args.drain(..).map(|it| *it).collect();
             args.push(Box::new(functions::expr(packed::FUNCTION, several)));

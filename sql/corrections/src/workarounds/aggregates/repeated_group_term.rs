@@ -10,15 +10,11 @@
 
 use ferrolite_sql_syntax::ast::equivalence::may_repeat_group_term;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
-use turso_parser::ast::{Expr, FunctionTail, Name, Select, SortedColumn};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use turso_parser::ast::{Expr, FunctionTail, Name, SortedColumn, Stmt};
 
-pub(crate) struct RepeatedGroupTerm;
-
-impl Visitor for RepeatedGroupTerm {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::selects(stmt, scope, Mode::SYNTAX, |select, _| {
         if select.order_by.len() > 1
             && select.body.compounds.is_empty()
             && may_repeat_group_term(&select.body.select)
@@ -37,5 +33,5 @@ impl Visitor for RepeatedGroupTerm {
             });
         }
         Ok(())
-    }
+    })
 }

@@ -10,15 +10,11 @@
 
 use ferrolite_sql_syntax::ast::aggregates::contents::{self, Shape};
 use ferrolite_sql_syntax::ast::scope::{Scope, collation};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Literal, Select};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
+use turso_parser::ast::{Expr, Stmt};
 
-pub(crate) struct WindowCollation;
-
-impl Visitor for WindowCollation {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::selects(stmt, scope, Mode::SYNTAX, |select, outer| {
         for (one, order_by) in contents::arms(select) {
             if Shape::of(one, order_by)?.all.window {
                 contents::each(one, order_by, &mut |expr, _| {
@@ -27,7 +23,7 @@ impl Visitor for WindowCollation {
             }
         }
         Ok(())
-    }
+    })
 }
 
 struct RepeatCollate {
@@ -47,7 +43,7 @@ impl Visitor for RepeatCollate {
                 self.is_call = true;
                 visit::expr(expr, scope, self)?;
                 if let Some(collation) = collation::explicit(expr).cloned() {
-                    let call = std::mem::replace(expr, Expr::Literal(Literal::Null));
+                    let call = std::mem::take(expr);
                     *expr = Expr::Collate(Box::new(call), collation);
                 }
             }

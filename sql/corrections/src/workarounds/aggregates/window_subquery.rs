@@ -10,8 +10,9 @@
 //! subquery or the window function, therefore moves [into a separate query](ferrolite_sql_syntax::edits::split).
 //! [`grouped_subquery`](super::grouped_subquery) has already moved the aggregates.
 
-use ferrolite_sql_syntax::ast::aggregates::contents::Shape;
+use ferrolite_sql_syntax::ast::aggregates::contents::{self, Shape};
 use ferrolite_sql_syntax::ast::equivalence::operands;
+use ferrolite_sql_syntax::ast::patterns::is_one_of;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::edits::split::{Split, Stage};
@@ -49,14 +50,10 @@ fn choose(
 fn has_subquery_in_branch(expr: &Expr, in_branch: bool) -> bool {
     let branches = match expr {
         Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => return in_branch,
-        Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. }
-            if filter_over.over_clause.is_some() =>
-        {
-            return false;
+        _ if contents::is_window(expr) => return false,
+        Expr::FunctionCall { name, .. } => {
+            is_one_of(name.as_str(), &["coalesce", "if", "ifnull", "iif"])
         }
-        Expr::FunctionCall { name, .. } => ["coalesce", "if", "ifnull", "iif"]
-            .iter()
-            .any(|it| name.as_str().eq_ignore_ascii_case(it)),
         other => matches!(other, Expr::Case { .. }),
     };
     operands(expr)

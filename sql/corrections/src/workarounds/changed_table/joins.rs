@@ -12,19 +12,19 @@
 //! A joined subquery that SQLite cannot flatten is computed once, unless it is scanned as the outermost loop of a LEFT
 //! or CROSS JOIN. It is materialized in the first case. Any other is made to depend on the outer row.
 
+use ferrolite_sql_syntax::ast::aggregates::contents::subquery;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, Source};
 use ferrolite_sql_syntax::ast::tables::begins_index;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor, refuse};
 use ferrolite_sql_syntax::ast::{from_clause, properties};
 use ferrolite_sql_syntax::edits::hash_joins::reading;
-use limbo_core::LimboError;
 use turso_parser::ast::{
     Expr, FromClause, Indexed, JoinConstraint, JoinOperator, Name, OneSelect, Operator, Select,
     SelectTable, Stmt,
 };
 
 use super::materialized_once::limited;
-use super::{Target, changes_one_row, cte_scope, is_correlated, returned, row_scope, subquery};
+use super::{Target, changes_one_row, cte_scope, is_correlated, row_scope, visit_per_row};
 use crate::workarounds::queries::update_derived_table::{
     can_flatten, has_two_passes, materialized,
 };
@@ -47,16 +47,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>, enforces_keys: bool) -
         row: &scope,
         indexes_subqueries: matches!(stmt, Stmt::Update(it) if !has_two_passes(it, outer, enforces_keys)),
     };
-    // With FROM, all values are computed before the first change.
-    if let Stmt::Update(update) = stmt
-        && update.from.is_none()
-    {
-        for set in &mut update.sets {
-            visit::expr(&mut set.expr, &scope, &mut rule)?;
-        }
-    }
-    let columns = returned(stmt).map(Vec::as_mut_slice).unwrap_or_default();
-    properties::shown(columns).try_for_each(|it| visit::expr(it, &scope, &mut rule))
+    visit_per_row(stmt, &scope, &mut rule)
 }
 
 /// Only rejects, for an expression of an upsert. Its subqueries make no copy that outlives a row.
@@ -99,33 +90,25 @@ impl Visitor for Joins<'_> {
         let is_repeated = is_correlated(select, outer)?;
         let changed = self.changed_sources(select, outer)?;
         let around = Scope::for_query(select, outer);
-        for member in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } = member
-            {
-                let mut scope = Scope::within(&around);
-                scope.add_from(from);
-                if scope.sources.len() < 2 {
-                    continue;
-                }
-                for source in &scope.sources {
-                    let is_changed = changed.contains(&source.name);
-                    if !self.target.is_source(source) {
-                        if is_repeated && source.table().is_none() {
-                            self.time_subquery(
-                                source,
-                                is_changed,
-                                from,
-                                where_clause.as_deref(),
-                                (&scope, &around),
-                            )?;
-                        }
-                    } else if is_changed || self.target.assigned.is_none() {
-                        self.keep_current(source, is_repeated, from, where_clause, &scope)?;
+        for (_, from, where_clause) in from_clause::arms(select) {
+            let scope = Scope::for_from(Some(from), &around);
+            if scope.sources.len() < 2 {
+                continue;
+            }
+            for source in &scope.sources {
+                let is_changed = changed.contains(&source.name);
+                if !self.target.is_source(source) {
+                    if is_repeated && source.table().is_none() {
+                        self.time_subquery(
+                            source,
+                            is_changed,
+                            from,
+                            where_clause.as_deref(),
+                            (&scope, &around),
+                        )?;
                     }
+                } else if is_changed || self.target.assigned.is_none() {
+                    self.keep_current(source, is_repeated, from, where_clause, &scope)?;
                 }
             }
         }
@@ -137,12 +120,11 @@ impl Joins<'_> {
     /// Returns the names of the tables whose changed columns a query reads.
     fn changed_sources(&self, select: &mut Select, outer: &Scope<'_>) -> Result<Vec<String>> {
         let mut names = Vec::new();
-        let mut columns = Columns(|column: &ResolvedColumn<'_>| {
-            if !outer.has(column.source) && self.target.changes(column) {
-                names.push(column.source.name.clone());
-            }
-        });
-        visit::select(select, outer, &mut columns)?;
+        visit::all_exprs(select, outer, Mode::NAMES, |expr, scope| {
+            let column = scope.column(expr).filter(|it| !outer.has(it.source));
+            let changed = column.filter(|it| self.target.changes(it));
+            names.extend(changed.map(|it| it.source.name.clone()));
+        })?;
         Ok(names)
     }
 
@@ -168,12 +150,12 @@ impl Joins<'_> {
         {
             return Ok(is_searched);
         }
-        Err(LimboError::ParseError(format!(
+        refuse(format!(
             "a correlated subquery joins {0} without an index while the statement changes {0}, so its result would \
              depend on the query plan: index the columns of the join, or read {0} through a MATERIALIZED common \
              table expression",
             self.target.table.name
-        )))
+        ))
     }
 
     /// Handles a subquery in a join. `is_changed` tells whether the join reads a changed column of it.
@@ -235,15 +217,14 @@ impl Joins<'_> {
         let mut has_index =
             !is_repeated || self.check_plan(source, from, condition.as_deref(), scope)?;
         // NOT INDEXED rules out both kinds of copy, but also an index that the conditions can use.
-        let mut columns = Columns(|column: &ResolvedColumn<'_>| {
-            has_index |= std::ptr::eq(column.source, source)
-                && !column.is_rowid()
-                && begins_index(column, scope);
-        });
-        properties::conditions(from, &mut |on, _| visit::expr(on, scope, &mut columns))?;
-        if let Some(condition) = condition {
-            visit::expr(condition, scope, &mut columns)?;
-        }
+        let mut search = |expr: &mut Expr| {
+            visit::all_exprs(expr, scope, Mode::NAMES, |expr, inner| {
+                let own = inner.column(expr).filter(|it| it.is_of(source));
+                has_index |= own.is_some_and(|it| !it.is_rowid() && begins_index(&it, scope));
+            })
+        };
+        properties::conditions(from, &mut |on, _| search(on))?;
+        condition.as_deref_mut().map_or(Ok(()), search)?;
         if has_index {
             *condition = properties::both(condition.take(), reading(source, scope).map(Box::new));
             return Ok(());
@@ -257,18 +238,6 @@ impl Joins<'_> {
             }
         });
         Ok(())
-    }
-}
-
-/// Calls a function for each column.
-struct Columns<F>(F);
-
-impl<F: FnMut(&ResolvedColumn<'_>)> Visitor for Columns<F> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if let Some(column) = scope.column(expr) {
-            self.0(&column);
-        }
-        Ok(Descend::Yes)
     }
 }
 

@@ -16,10 +16,9 @@ use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, all_of};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use turso_parser::ast::{
-    Expr, Limit, Literal, Materialized, Name, OneSelect, Select, SelectTable, Stmt, With,
-};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::edits::build;
+use turso_parser::ast::{Limit, Materialized, Name, OneSelect, Select, Stmt, With};
 
 use super::{Target, cte_scope, is_correlated};
 
@@ -33,7 +32,16 @@ pub(crate) fn mark(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     if TableReferences::in_statement(stmt, scope.schema)?.of(&name) == 0 {
         return Ok(());
     }
-    visit::statement(stmt, scope, &mut Mark)?;
+    visit::selects_done(stmt, scope, Mode::NAMES, |select, outer| {
+        let around = Scope::for_query(select, outer);
+        let Some(mut with) = select.with.take() else {
+            return Ok(());
+        };
+        let uses = TableReferences::within(select, outer.schema);
+        let marked = uses.and_then(|uses| mark_all(&mut with, uses, &around));
+        select.with = Some(with);
+        marked
+    })?;
     let around = cte_scope(stmt, scope);
     let Some(mut with) = properties::with_of(stmt).and_then(Option::take) else {
         return Ok(());
@@ -44,21 +52,6 @@ pub(crate) fn mark(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         *place = Some(with);
     }
     marked
-}
-
-struct Mark;
-
-impl Visitor for Mark {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let around = Scope::for_query(select, outer);
-        let Some(mut with) = select.with.take() else {
-            return Ok(());
-        };
-        let uses = TableReferences::within(select, outer.schema);
-        let marked = uses.and_then(|uses| mark_all(&mut with, uses, &around));
-        select.with = Some(with);
-        marked
-    }
 }
 
 /// `uses` are the references outside the WITH. SQLite also materializes a CTE that is used more than once.
@@ -88,34 +81,19 @@ fn mark_all(with: &mut With, mut uses: TableReferences, around: &Scope<'_>) -> R
 
 /// Whether a query has a subquery in an expression, or uses a CTE that may have one.
 fn may_seem_correlated(query: &mut Select, scope: &Scope<'_>) -> Result<bool> {
-    struct UsesCte(bool);
-    impl Visitor for UsesCte {
-        const NEEDS_NAMES: bool = false;
-
-        fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-            for from in from_clause::froms(select) {
-                from_clause::tables(from, &mut |table| {
-                    self.0 |=
-                        matches!(table, SelectTable::Table(name, ..) if outer.cte(name).is_some());
-                });
-            }
-            Ok(())
-        }
-    }
-    let mut uses_cte = UsesCte(false);
-    visit::select(query, scope, &mut uses_cte)?;
-    Ok(uses_cte.0 || ExprProperties::inside(query, scope.schema)?.queries)
+    let mut uses_cte = false;
+    visit::selects(query, scope, Mode::SYNTAX, |select, outer| {
+        from_clause::each_name(select, |name| uses_cte |= outer.cte(name).is_some());
+        Ok(())
+    })?;
+    Ok(uses_cte || ExprProperties::inside(query, scope.schema)?.queries)
 }
 
 /// Builds `SELECT * FROM (query) LIMIT limit`, which no optimization flattens.
 pub(super) fn limited(select: Select, limit: i64) -> Select {
-    let mut all = all_of(SelectTable::Select {
-        select,
-        alias: None,
-        lateral: false,
-    });
+    let mut all = all_of(build::derived(select, None));
     all.limit = Some(Limit {
-        expr: Box::new(Expr::Literal(Literal::Numeric(limit.to_string()))),
+        expr: Box::new(build::number(limit)),
         offset: None,
     });
     all

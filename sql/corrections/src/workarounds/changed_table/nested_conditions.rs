@@ -10,21 +10,20 @@
 //! and those that an index serves. For each row it then evaluates the others as they are written, but those with a
 //! correlated subquery last. In a join the order depends on its plan, so the statement is rejected.
 
+use ferrolite_sql_syntax::ast::aggregates::contents::subquery;
 use ferrolite_sql_syntax::ast::chains::{chain, terms};
 use ferrolite_sql_syntax::ast::patterns::is_column;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::{Scope, Source};
 use ferrolite_sql_syntax::ast::tables::begins_index;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
 use limbo_core::LimboError;
 use turso_parser::ast::{
     Expr, FromClause, JoinConstraint, Name, OneSelect, Operator, Select, Stmt,
 };
 
-use super::{
-    Target, changes_one_row, cte_scope, is_correlated, returned, row_scope, subquery, tables,
-};
-use crate::compat::short_circuit::{branch_conditions, guard_operands};
+use super::{Target, changes_one_row, cte_scope, is_correlated, row_scope, tables, visit_per_row};
+use crate::compat::short_circuit::{branch_conditions, filter, guard_operands};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
     let target = Target::of(stmt, outer).filter(|it| !changes_one_row(stmt, it, outer));
@@ -47,16 +46,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
         }
     }
     let scope = row_scope(stmt, &outside);
-    // With FROM, all values are computed before the first change.
-    if let Stmt::Update(update) = stmt
-        && update.from.is_none()
-    {
-        for set in &mut update.sets {
-            visit::expr(&mut set.expr, &scope, &mut rule)?;
-        }
-    }
-    let columns = returned(stmt).map(Vec::as_mut_slice).unwrap_or_default();
-    properties::shown(columns).try_for_each(|it| visit::expr(it, &scope, &mut rule))
+    visit_per_row(stmt, &scope, &mut rule)
 }
 
 struct NestedConditions<'a> {
@@ -81,10 +71,7 @@ impl Visitor for NestedConditions<'_> {
             for condition in branch_conditions(expr) {
                 self.guard(condition, scope)?;
             }
-            if let Expr::FunctionCall { filter_over, .. }
-            | Expr::FunctionCallStar { filter_over, .. } = expr
-                && let Some(condition) = &mut filter_over.filter_clause
-            {
+            if let Some(condition) = filter(expr) {
                 self.guard(condition, scope)?;
             }
         }
@@ -109,8 +96,7 @@ impl Visitor for NestedConditions<'_> {
             else {
                 continue;
             };
-            let mut scope = Scope::within(&around);
-            from.iter().for_each(|from| scope.add_from(from));
+            let scope = Scope::for_from(from.as_ref(), &around);
             if let Some(having) = group_by.as_mut().and_then(|it| it.having.as_mut()) {
                 self.guard(having, &scope)?;
             }
@@ -134,14 +120,27 @@ impl NestedConditions<'_> {
             || self.target.is_read_by(query, outer)?)
     }
 
-    fn contents(&self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Contents> {
-        let mut search = Search {
-            rule: self,
-            own: scope,
-            found: Contents::default(),
-        };
-        visit::expr(expr, scope, &mut search)?;
-        Ok(search.found)
+    fn contents(&self, expr: &mut Expr, own: &Scope<'_>) -> Result<Contents> {
+        let mut found = Contents::default();
+        visit::exprs(expr, own, Mode::NAMES, |expr, scope| {
+            if is_column(expr)
+                && let Some(column) = scope.column(expr)
+                && own.has(column.source)
+            {
+                let is_own = own.sources.iter().any(|it| it.contains(column.source));
+                found.own_column |= is_own;
+                found.outer_column |= !is_own && !column.source.is_row;
+            }
+            if let Some(query) = subquery(expr) {
+                found.query = true;
+                match is_correlated(query, scope)? {
+                    true => found.correlated_query = true,
+                    false => found.kept_query |= self.reads_changes(query, scope)?,
+                }
+            }
+            Ok(Descend::Yes)
+        })?;
+        Ok(found)
     }
 
     /// Makes a condition evaluate its operands as they are written.
@@ -319,31 +318,4 @@ struct Contents {
     correlated_query: bool,
     /// An uncorrelated subquery that reads what the statement changes.
     kept_query: bool,
-}
-
-struct Search<'a> {
-    rule: &'a NestedConditions<'a>,
-    own: &'a Scope<'a>,
-    found: Contents,
-}
-
-impl Visitor for Search<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if is_column(expr)
-            && let Some(column) = scope.column(expr)
-            && self.own.has(column.source)
-        {
-            let is_own = self.own.sources.iter().any(|it| it.contains(column.source));
-            self.found.own_column |= is_own;
-            self.found.outer_column |= !is_own && !column.source.is_row;
-        }
-        if let Some(query) = subquery(expr) {
-            self.found.query = true;
-            match is_correlated(query, scope)? {
-                true => self.found.correlated_query = true,
-                false => self.found.kept_query |= self.rule.reads_changes(query, scope)?,
-            }
-        }
-        Ok(Descend::Yes)
-    }
 }

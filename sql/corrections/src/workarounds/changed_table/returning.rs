@@ -13,13 +13,15 @@
 //! subquery in WHERE makes the engine do so: it would otherwise keep the entry of a deleted row in the index that it
 //! scans until RETURNING is evaluated.
 
-use ferrolite_sql_syntax::ast::properties::{self, select_value};
+use ferrolite_sql_syntax::ast::aggregates::contents::subquery;
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Literal, Materialized, Name, OneSelect, Select, Stmt, Update};
+use ferrolite_sql_syntax::edits::build;
+use turso_parser::ast::{Expr, Materialized, Name, Select, Stmt, Update};
 
-use super::{Target, cte_scope, is_correlated, returned, row_scope, subquery};
+use super::{Target, cte_scope, is_correlated, returned, row_scope};
 use crate::workarounds::queries::update_derived_table::can_flatten_cte;
 
 pub(crate) fn may_apply(stmt: &Stmt) -> bool {
@@ -39,11 +41,9 @@ pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
     if !reads.any {
         return Ok(());
     }
-    let columns = returned(stmt).map(Vec::as_mut_slice).unwrap_or_default();
-    for (expr, is_repeated) in properties::shown(columns).zip(repeated) {
+    for (expr, is_repeated) in returned(stmt).zip(repeated) {
         if is_repeated && !reads.are_all_simple {
-            let whole = std::mem::replace(expr, properties::nothing());
-            *expr = Expr::Subquery(Box::new(select_value(whole)));
+            *expr = build::scalar(std::mem::take(expr));
         }
     }
     if let Some(Some(with)) = properties::with_of(stmt) {
@@ -58,8 +58,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
         }
     }
     if let Stmt::Update(Update { where_clause, .. }) | Stmt::Delete { where_clause, .. } = stmt {
-        let always = select_value(Expr::Literal(Literal::Numeric("1".to_owned())));
-        let always = Box::new(Expr::Subquery(Box::new(always)));
+        let always = Box::new(build::scalar(build::number(1)));
         *where_clause = properties::both(where_clause.take(), Some(always));
     }
     Ok(())
@@ -107,9 +106,8 @@ impl<'a> Reads<'a> {
                 }
             }
         }
-        let columns = returned(stmt).map(Vec::as_mut_slice).unwrap_or_default();
         let mut repeated = Vec::new();
-        for expr in properties::shown(columns) {
+        for expr in returned(stmt) {
             visit::expr(expr, &scope, &mut reads)?;
             repeated.push(std::mem::take(&mut reads.is_repeated));
         }
@@ -143,13 +141,7 @@ impl Visitor for Reads<'_> {
 
 /// Whether a query has just the changed table in its FROM clause, and reads it nowhere else.
 fn is_simple(target: &Target, query: &mut Select, outer: &Scope<'_>) -> Result<bool> {
-    let mut scope = Scope::for_query(query, outer);
-    if let OneSelect::Select {
-        from: Some(from), ..
-    } = &query.body.select
-    {
-        scope.add_from(from);
-    }
+    let scope = Scope::for_first_arm(query, outer);
     let name = Name::exact(target.table.name.clone());
     Ok(
         matches!(&scope.sources[..], [only] if target.is_source(only))

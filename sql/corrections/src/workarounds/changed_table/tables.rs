@@ -2,10 +2,11 @@
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::tables::acts;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::ast::{from_clause, upserts};
 use limbo_core::schema::Schema;
-use turso_parser::ast::{RefAct, Select, SelectTable, Set, Stmt, TriggerCmd, TriggerEvent};
+use turso_parser::ast::{RefAct, Select, Set, Stmt, TriggerCmd, TriggerEvent};
 
 /// A change of the rows of a table. An UPDATE has the lowercase names of the columns that it assigns.
 #[derive(PartialEq)]
@@ -86,7 +87,7 @@ fn effects(schema: &Schema, table: &str, change: &Change) -> Vec<(String, Change
             _ if key.parent_cols.iter().any(|it| assigns(it)) => (key.fk.on_update, update),
             _ => continue,
         };
-        if !matches!(action, RefAct::NoAction | RefAct::Restrict) {
+        if acts(action) {
             effects.push((key.child_table.name.clone(), effect));
         }
     }
@@ -95,24 +96,12 @@ fn effects(schema: &Schema, table: &str, change: &Change) -> Vec<(String, Change
 
 /// Returns the lowercase names in the FROM clauses of a query and of its subqueries.
 pub(super) fn read(query: &mut Select, outer: &Scope<'_>) -> Result<Vec<String>> {
-    let mut tables = Tables(Vec::new());
-    visit::select(query, outer, &mut tables)?;
-    Ok(tables.0)
-}
-
-struct Tables(Vec<String>);
-
-impl Visitor for Tables {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, query: &mut Select, _: &Scope<'_>) -> Result {
-        for from in from_clause::froms(query) {
-            from_clause::tables(from, &mut |table| {
-                if let SelectTable::Table(name, ..) = table {
-                    self.0.push(name.name.as_str().to_ascii_lowercase());
-                }
-            });
-        }
+    let mut names = Vec::new();
+    visit::selects(query, outer, Mode::SYNTAX, |query, _| {
+        from_clause::each_name(query, |it| {
+            names.push(it.name.as_str().to_ascii_lowercase())
+        });
         Ok(())
-    }
+    })?;
+    Ok(names)
 }

@@ -8,16 +8,14 @@
 //! [query of its own](crate::compat::upsert_subquery), which runs as a whole for each row. A statement is rejected if
 //! such a query has a part that SQLite would keep, and that part reads what the statement changes or is nondeterministic.
 
+use ferrolite_sql_syntax::ast::aggregates::contents::subquery;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::upserts;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::LimboError;
-use turso_parser::ast::{
-    Expr, InsertBody, Materialized, OneSelect, Select, SelectTable, Stmt, UpsertDo, With,
-};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor, refuse};
+use ferrolite_sql_syntax::ast::{from_clause, upserts};
+use turso_parser::ast::{Expr, InsertBody, Materialized, Select, SelectTable, Stmt, With};
 
-use super::{Target, cte_scope, is_correlated, joins, returning, row_scope, subquery, tables};
+use super::{Target, cte_scope, is_correlated, joins, returning, row_scope, tables};
 use crate::workarounds::queries::update_derived_table::{can_flatten, can_flatten_cte};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
@@ -48,17 +46,10 @@ pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
             ctes: Vec::new(),
         };
         parts.define(with.as_mut(), &outside)?;
-        visit::expr(expr, row, &mut Queries(parts))
+        check_queries(expr, row, &mut parts)
     };
-    let mut next = upsert.as_deref_mut();
-    while let Some(clause) = next {
-        if let UpsertDo::Set { sets, where_clause } = &mut clause.do_clause {
-            let values = sets.iter_mut().map(|it| &mut *it.expr);
-            for expr in values.chain(where_clause.as_deref_mut()) {
-                check(expr, &changed, with, &row)?;
-            }
-        }
-        next = clause.next.as_deref_mut();
+    for expr in upserts::update_exprs(upsert.as_deref_mut()) {
+        check(expr, &changed, with, &row)?;
     }
     // RETURNING knows the table by its name, not by its alias.
     let mut row = Scope::within(&outside);
@@ -71,20 +62,18 @@ pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
     properties::shown(returning).try_for_each(|expr| check(expr, changed, with, &row))
 }
 
-/// Finds the expressions that become a query which runs for each row.
-struct Queries(Parts);
-
-impl Visitor for Queries {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+/// Checks the expressions that become a query which runs for each row.
+fn check_queries(expr: &mut Expr, row: &Scope<'_>, parts: &mut Parts) -> Result {
+    visit::exprs(expr, row, Mode::NAMES, |expr, scope| {
         if subquery(expr).is_none() {
             return Ok(Descend::Yes);
         }
         let mut query = properties::select_value(expr.clone());
         if is_correlated(&mut query, scope)? {
-            visit::select(&mut query, scope, &mut self.0)?;
+            visit::select(&mut query, scope, parts)?;
         }
         Ok(Descend::No)
-    }
+    })
 }
 
 /// Checks the parts of such a query.
@@ -160,12 +149,11 @@ impl Visitor for Parts {
             if ExprProperties::inside(query, scope.schema)?.nondeterministic
                 && !is_correlated(query, scope)?
             {
-                return Err(LimboError::ParseError(
+                return refuse(
                     "a multi-row upsert cannot call random() or a similar function in an uncorrelated subquery after \
                      IN or inside a correlated subquery: compute the value in the SELECT of the INSERT, or upsert one \
-                     row at a time"
-                        .to_owned(),
-                ));
+                     row at a time",
+                );
             }
         }
         Ok(Descend::Yes)
@@ -174,15 +162,10 @@ impl Visitor for Parts {
     fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
         let around = Scope::for_query(query, outer);
         self.define(query.with.as_mut(), &around)?;
-        for arm in properties::members(query) {
-            if let OneSelect::Select {
-                from: Some(from), ..
-            } = arm
-            {
-                let is_joined = !from.joins.is_empty();
-                for (table, _) in properties::tables(from) {
-                    reject(self.kept_table(table, is_joined, &around)?)?;
-                }
+        for from in from_clause::froms(query) {
+            let is_joined = !from.joins.is_empty();
+            for (table, _) in properties::tables(from) {
+                reject(self.kept_table(table, is_joined, &around)?)?;
             }
         }
         Ok(())
@@ -191,10 +174,10 @@ impl Visitor for Parts {
 
 fn reject(table: Option<String>) -> Result {
     table.map_or(Ok(()), |table| {
-        Err(LimboError::ParseError(format!(
+        refuse(format!(
             "a multi-row upsert that changes {table} cannot read it in an uncorrelated subquery after IN or inside a \
              correlated subquery: use a correlated EXISTS, compute the value in the SELECT of the INSERT, or upsert \
              one row at a time"
-        )))
+        ))
     })
 }

@@ -9,11 +9,12 @@
 //! The engine would discard the ON CONFLICT clause. [`upsert_resolution`](super::upsert_resolution) handles the OR IGNORE
 //! of a client's statement. That of a trigger's command shows only in the program of a statement that fires the trigger.
 
-use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram, programs};
+use ferrolite_sql_bytecode::{PreparedProgram, programs};
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{ResolveType, TriggerCmd, TriggerEvent};
 
 use super::upsert_resolution::{is_upsert, skipped_update};
+use crate::workarounds::triggers;
 
 pub(crate) fn check(statement: &PreparedProgram) -> Result {
     check_calls(statement, statement.resolve_type == ResolveType::Ignore)
@@ -21,14 +22,7 @@ pub(crate) fn check(statement: &PreparedProgram) -> Result {
 
 /// With `is_ignoring`, OR IGNORE applies to all commands of the program.
 fn check_calls(program: &PreparedProgram, is_ignoring: bool) -> Result {
-    for instruction in programs::instructions(program) {
-        let Insn::Program {
-            program: Subprogram::PreparedProgram(called),
-            ..
-        } = instruction
-        else {
-            continue;
-        };
+    for called in programs::instructions(program).filter_map(triggers::called) {
         let heir = called.trigger.as_ref().filter(|trigger| {
             let mut commands = program.trigger.iter().flat_map(|caller| &caller.commands);
             called.resolve_type == ResolveType::Ignore

@@ -14,15 +14,16 @@ pub(crate) struct Write {
     pub(super) cursor: usize,
 }
 
-fn is_table(program: &PreparedProgram, cursor: usize) -> bool {
+pub(crate) fn is_opened_for_writing(program: &PreparedProgram, cursor: usize) -> bool {
     programs::instructions(program)
         .any(|it| matches!(*it, Insn::OpenWrite { cursor_id, .. } if cursor_id == cursor))
 }
 
 /// Whether a program assigns rowids in a stored table, as only an INSERT does.
 pub(super) fn assigns_rowids(program: &PreparedProgram) -> bool {
-    programs::instructions(program)
-        .any(|it| matches!(*it, Insn::NewRowid { cursor, .. } if is_table(program, cursor)))
+    programs::instructions(program).any(
+        |it| matches!(*it, Insn::NewRowid { cursor, .. } if is_opened_for_writing(program, cursor)),
+    )
 }
 
 /// Returns the write of an INSERT, or `None` for another statement.
@@ -30,7 +31,8 @@ pub(crate) fn write(program: &PreparedProgram) -> Option<Write> {
     let mut instructions = numbered(program);
     instructions.find_map(|(address, instruction)| match *instruction {
         Insn::Insert { cursor, flag, .. }
-            if !flag.has(InsertFlags::SKIP_LAST_ROWID) && is_table(program, cursor) =>
+            if !flag.has(InsertFlags::SKIP_LAST_ROWID)
+                && is_opened_for_writing(program, cursor) =>
         {
             Some(Write { address, cursor })
         }

@@ -15,8 +15,7 @@ use ferrolite_sql_schema::foreign_keys::parent_affinity::is_internal;
 use ferrolite_sql_schema::foreign_keys::parent_keys::declared_actions;
 use ferrolite_sql_schema::foreign_keys::replace_reinsert::assigns_key;
 use ferrolite_sql_syntax::ast::tables::replaces_always;
-use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use limbo_core::schema::{BTreeTable, Schema};
 use turso_parser::ast::{
     Expr, Name, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, TriggerTime,
@@ -82,11 +81,11 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
             if !is_replace {
                 continue;
             }
-            return Err(LimboError::ParseError(format!(
+            return refuse(format!(
                 "this UPDATE may replace the parent of the row that it changes in {}, which would damage that row: \
                  assign {column} too, or DELETE the conflicting rows first",
                 table.name
-            )));
+            ));
         }
         let column = Name::exact(column.clone());
         let own = Name::exact(update.tbl_name.identifier());

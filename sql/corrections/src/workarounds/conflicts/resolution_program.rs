@@ -11,7 +11,7 @@
 //! | ABORT, FAIL, ROLLBACK | A halt |
 //! | REPLACE | A call of the last clause, of which only the deletions remain |
 
-use ferrolite_sql_bytecode::instructions::at_mut;
+use ferrolite_sql_bytecode::instructions::{at_mut, copy};
 use ferrolite_sql_bytecode::programs::{self, goto, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram, instructions};
@@ -100,14 +100,6 @@ pub(crate) fn edit(program: &mut PreparedProgram, plan: &Plan) -> Result<Recogni
     }
     programs::insert_before(program, last.end, resolution)?;
     Ok(Recognition::Complete)
-}
-
-fn copy(src_reg: usize, dst_reg: usize, registers: usize) -> Insn {
-    Insn::Copy {
-        src_reg,
-        dst_reg,
-        extra_amount: registers - 1,
-    }
 }
 
 fn halt(check: &Check, resolution: ResolveType, program: &PreparedProgram) -> Insn {

@@ -11,8 +11,8 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use limbo_core::schema::{BTreeTable, Schema};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Indexed, Stmt, Update};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
@@ -36,48 +36,36 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     else {
         return Ok(());
     };
-    let mut search = Search {
-        table: &table,
-        is_possible: false,
-    };
+    // Whether the condition names the rowid, or the first column of an index.
+    let mut is_possible = false;
     if let Some(condition) = where_clause {
         let mut indexes = schema.get_indices(MAIN, name);
-        search.is_possible = indexes.any(|index| {
+        is_possible = indexes.any(|index| {
             index.where_clause.is_some() || index.columns.iter().any(|it| it.expr.is_some())
         });
-        visit::expr(condition, &Scope::of(schema), &mut search)?;
+        let scope = Scope::of(schema);
+        visit::exprs(&mut **condition, &scope, Mode::SYNTAX, |expr, scope| {
+            if is_possible {
+                return Ok(Descend::No);
+            }
+            if let Expr::Id(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) =
+                expr
+            {
+                is_possible = match table.get_column(name.as_str()) {
+                    None => is_rowid(name.as_str()),
+                    Some((_, column)) if column.is_rowid_alias() => true,
+                    Some((position, _)) => {
+                        let indexes = scope.schema.get_indices(MAIN, &table.name);
+                        let mut first = indexes.filter_map(|index| index.columns.first());
+                        first.any(|column| column.pos_in_table == position)
+                    }
+                };
+            }
+            Ok(Descend::Yes)
+        })?;
     }
-    if !search.is_possible {
+    if !is_possible {
         *indexed = Some(Indexed::NotIndexed);
     }
     Ok(())
-}
-
-/// Looks for the name of the rowid, or of the first column of an index.
-struct Search<'t> {
-    table: &'t BTreeTable,
-    is_possible: bool,
-}
-
-impl Visitor for Search<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if self.is_possible {
-            return Ok(Descend::No);
-        }
-        if let Expr::Id(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) = expr
-        {
-            self.is_possible = match self.table.get_column(name.as_str()) {
-                None => is_rowid(name.as_str()),
-                Some((_, column)) if column.is_rowid_alias() => true,
-                Some((position, _)) => {
-                    let indexes = scope.schema.get_indices(MAIN, &self.table.name);
-                    let mut first = indexes.filter_map(|index| index.columns.first());
-                    first.any(|column| column.pos_in_table == position)
-                }
-            };
-        }
-        Ok(Descend::Yes)
-    }
 }

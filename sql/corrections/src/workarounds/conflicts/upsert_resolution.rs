@@ -25,7 +25,7 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::ROWID;
 use ferrolite_sql_syntax::ast::upserts;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use limbo_core::LimboError;
 use limbo_core::schema::{BTreeTable, Schema};
 use turso_parser::ast::{
@@ -140,10 +140,9 @@ impl<'s> Insert<'s> {
                 Some(key) => targeted.push(key),
                 // The engine reports the target, unless OR IGNORE makes it discard the clause.
                 None if is_ignore => {
-                    return Err(LimboError::ParseError(
-                        "ON CONFLICT clause does not match any PRIMARY KEY or UNIQUE constraint"
-                            .to_owned(),
-                    ));
+                    return refuse(
+                        "ON CONFLICT clause does not match any PRIMARY KEY or UNIQUE constraint",
+                    );
                 }
                 None => return Ok(None),
             }

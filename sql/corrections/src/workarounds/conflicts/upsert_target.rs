@@ -16,7 +16,7 @@ use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_syntax::ast::upserts;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
 use turso_parser::ast::{Expr, Literal, Name, Operator, Stmt, UpsertIndex};
 
@@ -155,16 +155,8 @@ fn without_collation(expr: &Expr) -> (&Expr, Option<&Name>) {
 /// Returns the form that all spellings of an expression on one table share.
 fn canonical(expr: &Expr) -> Result<Expr> {
     let mut expr = expr.clone();
-    visit::expr(&mut expr, &Scope::of(&EMPTY_SCHEMA), &mut Canonical)?;
-    Ok(expr)
-}
-
-struct Canonical;
-
-impl Visitor for Canonical {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+    let scope = Scope::of(&EMPTY_SCHEMA);
+    visit::all_exprs(&mut expr, &scope, Mode::SYNTAX, |expr, _| {
         while let Expr::Parenthesized(list) = expr
             && let [inner] = list.as_mut_slice()
         {
@@ -185,6 +177,6 @@ impl Visitor for Canonical {
             Expr::NotNull(operand) => *expr = null_test(operand, Operator::IsNot),
             _ => {}
         }
-        Ok(Descend::Yes)
-    }
+    })?;
+    Ok(expr)
 }

@@ -9,10 +9,13 @@
 
 use ferrolite_sql_functions::is_aggregate;
 use ferrolite_sql_syntax::ast::equivalence::operands;
-use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
+use ferrolite_sql_syntax::ast::json::is_json;
+use ferrolite_sql_syntax::ast::patterns::is_one_of;
+use ferrolite_sql_syntax::ast::properties::ExprProperties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Literal, Name, Operator};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use ferrolite_sql_syntax::edits::build;
+use turso_parser::ast::{Expr, Literal, Operator, Stmt};
 
 use super::guard_terms::only_if;
 use super::terms::Contents;
@@ -20,10 +23,8 @@ use super::terms::Contents;
 /// Each branch gets copies of all conditions before it.
 const MAX_PARTS: usize = 32;
 
-pub(crate) struct GroupedBranches;
-
-impl Visitor for GroupedBranches {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         let (name, arguments, tail) = match expr {
             Expr::FunctionCall {
                 name,
@@ -47,11 +48,7 @@ impl Visitor for GroupedBranches {
             nest(filter, None, scope)?;
         }
         Ok(Descend::Yes)
-    }
-}
-
-fn is_json(function: &str) -> bool {
-    function.to_ascii_lowercase().starts_with("json")
+    })
 }
 
 fn may_have_subtype(value: &Expr, scope: &Scope<'_>) -> bool {
@@ -73,11 +70,6 @@ fn nest_parts(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Res
     if !may_have_subtype(value, scope) {
         return nest(value, filter, scope);
     }
-    let is_any = |name: &Name, names: [&str; 2]| {
-        names
-            .iter()
-            .any(|it| name.as_str().eq_ignore_ascii_case(it))
-    };
     let (mut reached, mut compared) = (filter.cloned(), None);
     let parts: Vec<_> = match value {
         Expr::Case {
@@ -94,10 +86,12 @@ fn nest_parts(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Res
                 .flat_map(|(when, then)| [when, then]);
             pairs.chain(else_expr).collect()
         }
-        Expr::FunctionCall { name, args, .. } if is_any(name, ["iif", "if"]) => {
+        Expr::FunctionCall { name, args, .. } if is_one_of(name.as_str(), &["iif", "if"]) => {
             args.iter_mut().collect()
         }
-        Expr::FunctionCall { name, args, .. } if is_any(name, ["coalesce", "ifnull"]) => {
+        Expr::FunctionCall { name, args, .. }
+            if is_one_of(name.as_str(), &["coalesce", "ifnull"]) =>
+        {
             return args.iter_mut().take(MAX_PARTS).try_for_each(|it| {
                 let skipped = test(it, Operator::Is, Literal::Null, reached.as_ref());
                 nest_parts(it, reached.replace(skipped).as_ref(), scope)
@@ -118,11 +112,7 @@ fn nest_parts(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Res
     let mut parts = parts.into_iter().take(MAX_PARTS);
     while let Some(first) = parts.next() {
         let condition = compared.iter().fold(Expr::clone(first), |value, base| {
-            Expr::Binary(
-                properties::bracketed(base.clone()),
-                Operator::Equals,
-                properties::bracketed(value),
-            )
+            build::binary(base.clone(), Operator::Equals, value)
         });
         let [taken, skipped] = [Operator::Is, Operator::IsNot]
             .map(|it| test(&condition, it, Literal::True, reached.as_ref()));
@@ -137,11 +127,7 @@ fn nest_parts(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Res
 
 /// Returns a comparison that is evaluated only where `reached` is true.
 fn test(value: &Expr, operator: Operator, literal: Literal, reached: Option<&Expr>) -> Expr {
-    let mut test = Expr::Binary(
-        properties::bracketed(value.clone()),
-        operator,
-        Box::new(Expr::Literal(literal)),
-    );
+    let mut test = build::binary(value.clone(), operator, Expr::Literal(literal));
     reached
         .into_iter()
         .for_each(|it| only_if(it.clone(), &mut test));
@@ -159,7 +145,7 @@ fn nest(value: &mut Expr, filter: Option<&Expr>, scope: &Scope<'_>) -> Result {
         .for_each(|it| only_if(it.clone(), &mut nested));
     let found = ExprProperties::at([&mut nested], scope.schema)?;
     if !found.collates && !found.volatile && !found.direct_aggregates {
-        *value = Expr::Subquery(Box::new(properties::select_value(nested)));
+        *value = build::scalar(nested);
     }
     Ok(())
 }

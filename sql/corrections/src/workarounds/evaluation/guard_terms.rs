@@ -16,10 +16,11 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::equivalence::{is_same, operands};
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_syntax::edits::hash_joins::reading;
 use limbo_core::schema::Index;
-use turso_parser::ast::{Expr, FromClause, Literal, Operator, Stmt};
+use turso_parser::ast::{Expr, FromClause, Operator, Stmt};
 
 use super::terms::{Clause, Contents, conjuncts};
 use crate::compat::short_circuit::{self, can_fail};
@@ -106,13 +107,14 @@ fn guard(
             guards,
             added: Vec::new(),
         };
-        visit::expr(place, scope, &mut calls)?;
+        visit::exprs(place, scope, Mode::SHALLOW, |expr, scope| {
+            match can_fail(expr) {
+                true => calls.guard(expr, scope).map(|()| Descend::No),
+                false => Ok(Descend::Yes),
+            }
+        })?;
         for added in calls.added.into_iter().rev() {
-            *place = Expr::Binary(
-                properties::bracketed(added),
-                Operator::And,
-                properties::bracketed(std::mem::take(place)),
-            );
+            *place = build::binary(added, Operator::And, std::mem::take(place));
         }
     }
     Ok(())
@@ -125,18 +127,6 @@ struct Calls<'a> {
     guards: Vec<(&'a Term, bool)>,
     /// The conjuncts to put before the term.
     added: Vec<Expr>,
-}
-
-impl Visitor for Calls<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            Expr::Subquery(_) | Expr::Exists(_) => {}
-            Expr::InSelect { lhs, .. } => visit::expr(lhs, scope, self)?,
-            _ if can_fail(expr) => self.guard(expr, scope)?,
-            _ => return Ok(Descend::Yes),
-        }
-        Ok(Descend::No)
-    }
 }
 
 impl Calls<'_> {
@@ -188,11 +178,7 @@ impl Calls<'_> {
             }
         } else if !self.term.properties.queries && guards.clone().any(|it| it.0.properties.queries)
         {
-            let one = Expr::Literal(Literal::Numeric("1".to_owned()));
-            only_if(
-                Expr::Subquery(Box::new(properties::select_value(one))),
-                call,
-            );
+            only_if(build::scalar(build::number(1)), call);
         }
         Ok(())
     }

@@ -20,9 +20,8 @@ use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, refuse};
 use ferrolite_sql_syntax::edits::hash_joins::reading;
-use limbo_core::LimboError;
 use turso_parser::ast::{Expr, FromClause, Operator, Stmt};
 
 use super::terms::{Contents, conjuncts};
@@ -73,11 +72,10 @@ pub fn verify(program: &PreparedProgram) -> Result {
         return Ok(());
     }
     ATTEMPT.set(Attempt::Rejected);
-    Err(LimboError::ParseError(
+    refuse(
         "this statement is not supported, because a correlated subquery could be evaluated for the wrong row; move the subquery \
-         into FROM, and report this error"
-            .to_owned(),
-    ))
+         into FROM, and report this error",
+    )
 }
 
 /// Whether the subroutine for an unmatched row of a hash join may not return. An EXISTS that has become a join leaves it for an outer loop.
@@ -134,25 +132,17 @@ fn reads_finished_index(program: &PreparedProgram) -> bool {
 
 /// Gives each join the safe form if that is required. Otherwise only those for which the engine may panic, before there is a program.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, is_trigger: bool) -> Result {
-    let mut references = OuterReferences(false);
+    let mut is_correlated = false;
     if is_trigger {
-        visit::statement(stmt, scope, &mut references)?;
+        visit::all_exprs(stmt, scope, Mode::NAMES, |expr, scope| {
+            let column = scope.column_through_joins(expr);
+            is_correlated |= column.is_some_and(|it| it.depth > 0);
+        })?;
     }
-    match references.0 || is_required() {
+    match is_correlated || is_required() {
         true => super::each_filter(stmt, scope, use_nested_loops),
         false if is_trigger => super::each_filter(stmt, scope, avoid_indexed_expressions),
         false => super::each_filter(stmt, scope, avoid_mixed_keys),
-    }
-}
-
-struct OuterReferences(bool);
-
-impl Visitor for OuterReferences {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        self.0 |= scope
-            .column_through_joins(expr)
-            .is_some_and(|it| it.depth > 0);
-        Ok(Descend::Yes)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use ferrolite_sql_syntax::ast::{patterns, properties};
 use turso_parser::ast::{Expr, FromClause, JoinConstraint, Operator};
 
@@ -67,28 +67,22 @@ pub(super) struct Contents {
 }
 
 impl Contents {
-    pub(super) fn of(expr: &mut Expr, scope: &Scope<'_>) -> Result<Self> {
-        let mut search = Search(scope, Self::default());
-        visit::expr(expr, scope, &mut search).map(|()| search.1)
-    }
-}
-
-struct Search<'a>(&'a Scope<'a>, Contents);
-
-impl Visitor for Search<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        let Self(own, found) = self;
-        found.can_fail |= can_fail(expr);
-        let Some(column) = scope.column(expr) else {
-            found.is_bound |= patterns::is_column(expr);
-            return Ok(Descend::Yes);
-        };
-        if let Some(position) = own.sources.iter().position(|it| it.contains(column.source)) {
-            found.tables.insert(position);
-            found.direct.extend((column.depth == 0).then_some(position));
-            found.has_correlated_query |= column.depth > 0;
-            found.is_bound |= column.source.table().is_some_and(|it| it.btree().is_none());
-        }
-        Ok(Descend::No)
+    pub(super) fn of(expr: &mut Expr, own: &Scope<'_>) -> Result<Self> {
+        let mut found = Self::default();
+        visit::exprs(expr, own, Mode::NAMES, |expr, scope| {
+            found.can_fail |= can_fail(expr);
+            let Some(column) = scope.column(expr) else {
+                found.is_bound |= patterns::is_column(expr);
+                return Ok(Descend::Yes);
+            };
+            if let Some(position) = own.sources.iter().position(|it| it.contains(column.source)) {
+                found.tables.insert(position);
+                found.direct.extend((column.depth == 0).then_some(position));
+                found.has_correlated_query |= column.depth > 0;
+                found.is_bound |= column.source.table().is_some_and(|it| it.btree().is_none());
+            }
+            Ok(Descend::No)
+        })?;
+        Ok(found)
     }
 }

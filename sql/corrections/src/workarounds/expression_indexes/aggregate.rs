@@ -10,93 +10,86 @@
 //! HAVING and ORDER BY, outside of the arguments of aggregates. A term of GROUP BY is not affected, because the engine
 //! saves its value, unless the term may be JSON.
 
-use ferrolite_sql_syntax::ast::aggregates::contents::{Contents, is_aggregate, position};
+use ferrolite_sql_syntax::ast::aggregates::contents::{self, Contents, is_aggregate, position};
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::equivalence::{column, operands};
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::core;
 use ferrolite_sql_syntax::ast::scope::{Scope, aliased_in};
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::ast::{json, properties};
+use ferrolite_sql_syntax::edits::build;
 use turso_parser::ast::{
-    Expr, GroupBy, Literal, OneSelect, Operator, ResultColumn, Select, SortedColumn, Stmt,
+    Expr, GroupBy, OneSelect, Operator, ResultColumn, Select, SortedColumn, Stmt,
 };
 
 use super::{Keys, disguise_all};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let keys = Keys::of(stmt, scope)?;
-    visit::statement(stmt, scope, &mut AfterAggregation(&keys))
-}
-
-struct AfterAggregation<'a>(&'a Keys);
-
-impl Visitor for AfterAggregation<'_> {
-    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+    visit::selects(stmt, scope, Mode::NAMES, |select, outer| {
         if !select.body.compounds.is_empty() {
             order_by_position(select);
         }
-        for (one, order_by) in properties::sorted_members(select) {
-            let order_by = order_by.map(Vec::as_mut_slice).unwrap_or_default();
-            self.member(one, order_by, outer)?;
-        }
-        Ok(())
-    }
+        contents::arms(select).try_for_each(|(one, order_by)| member(&keys, one, order_by, outer))
+    })
 }
 
-impl AfterAggregation<'_> {
-    fn member(
-        &self,
-        one: &mut OneSelect,
-        order_by: &mut [SortedColumn],
-        scope: &Scope<'_>,
-    ) -> Result {
-        let OneSelect::Select {
-            columns,
-            from,
-            group_by,
-            window_clause,
-            ..
-        } = one
-        else {
-            return Ok(());
-        };
-        let mut has_groups = group_by.is_some();
-        for expr in properties::shown(columns) {
-            has_groups = has_groups || Contents::of(expr)?.aggregate;
-        }
-        if !has_groups {
-            return Ok(());
-        }
-        let (mut saved, mut condition) = (Vec::new(), None);
-        if let Some(GroupBy { exprs, having }) = group_by {
-            let mut tables = Scope::within(scope);
-            from.iter().for_each(|from| tables.add_from(from));
-            let terms = exprs.iter_mut();
-            saved.extend(terms.filter_map(|term| self.saved(term, columns, &tables)));
-            condition = having.as_deref_mut();
-        }
-        let is_exempt =
-            |expr: &Expr| is_aggregate(expr) || saved.iter().any(|term| is_same(term, expr));
-        let windows = properties::window_terms(window_clause);
-        let sorted = order_by.iter_mut().map(|term| &mut *term.expr);
-        let shown = properties::shown(columns);
-        for expr in shown.chain(condition).chain(windows).chain(sorted) {
-            disguise_all(expr, scope, self.0, &is_exempt)?;
-        }
-        Ok(())
+fn member(
+    keys: &Keys,
+    one: &mut OneSelect,
+    order_by: &mut [SortedColumn],
+    scope: &Scope<'_>,
+) -> Result {
+    let OneSelect::Select {
+        columns,
+        from,
+        group_by,
+        window_clause,
+        ..
+    } = one
+    else {
+        return Ok(());
+    };
+    let mut has_groups = group_by.is_some();
+    for expr in properties::shown(columns) {
+        has_groups = has_groups || Contents::of(expr)?.aggregate;
     }
+    if !has_groups {
+        return Ok(());
+    }
+    let (mut saved, mut condition) = (Vec::new(), None);
+    if let Some(GroupBy { exprs, having }) = group_by {
+        let tables = Scope::for_from(from.as_ref(), scope);
+        let terms = exprs.iter_mut();
+        saved.extend(terms.filter_map(|term| saved_term(keys, term, columns, &tables)));
+        condition = having.as_deref_mut();
+    }
+    let is_exempt =
+        |expr: &Expr| is_aggregate(expr) || saved.iter().any(|term| is_same(term, expr));
+    let windows = properties::window_terms(window_clause);
+    let sorted = order_by.iter_mut().map(|term| &mut *term.expr);
+    let shown = properties::shown(columns);
+    for expr in shown.chain(condition).chain(windows).chain(sorted) {
+        disguise_all(expr, scope, keys, &is_exempt)?;
+    }
+    Ok(())
+}
 
-    /// Returns the expression of a term of GROUP BY, if the engine saves its value. Otherwise the term no longer refers to
-    /// an indexed result column, so that it still matches the index when that column is disguised.
-    fn saved(&self, term: &mut Expr, columns: &[ResultColumn], tables: &Scope<'_>) -> Option<Expr> {
-        let shown = result_column(term, columns, tables).filter(|expr| self.0.has(core(expr)));
-        let expr = shown.unwrap_or(term).clone();
-        if !may_be_json(&expr) {
-            return Some(expr);
-        }
-        *term = expr;
-        None
+/// Returns the expression of a term of GROUP BY, if the engine saves its value. Otherwise the term no longer refers to
+/// an indexed result column, so that it still matches the index when that column is disguised.
+fn saved_term(
+    keys: &Keys,
+    term: &mut Expr,
+    columns: &[ResultColumn],
+    tables: &Scope<'_>,
+) -> Option<Expr> {
+    let shown = result_column(term, columns, tables).filter(|expr| keys.has(core(expr)));
+    let expr = shown.unwrap_or(term).clone();
+    if !may_be_json(&expr) {
+        return Some(expr);
     }
+    *term = expr;
+    None
 }
 
 /// Returns the result column that a term refers to by position or by alias.
@@ -139,7 +132,7 @@ fn order_by_position(select: &mut Select) {
             OneSelect::Values(_) => None,
         });
         if let Some(position) = position {
-            *term = Expr::Literal(Literal::Numeric((position + 1).to_string()));
+            *term = build::number(position + 1);
         }
     }
     select.order_by = order_by;
@@ -151,10 +144,7 @@ fn has_column(expr: &Expr) -> bool {
 
 fn may_be_json(expr: &Expr) -> bool {
     let is_json = match expr {
-        Expr::FunctionCall { name, .. } => {
-            let start = name.as_str().get(..4);
-            start.is_some_and(|start| start.eq_ignore_ascii_case("json"))
-        }
+        Expr::FunctionCall { name, .. } => json::is_json(name.as_str()),
         Expr::Binary(_, operator, _) => *operator == Operator::ArrowRight,
         _ => false,
     };

@@ -21,6 +21,8 @@ use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::LimboError;
 use limbo_core::schema::EXPR_INDEX_SENTINEL;
 
+use crate::workarounds::queries::right_join_cursors::positioned;
+
 /// The build side of a hash join whose index is read but never positioned.
 struct Side {
     index: usize,
@@ -89,16 +91,7 @@ fn is_misread(program: &PreparedProgram, cursor: usize) -> bool {
             } if cursor_id == cursor => {
                 is_read |= (start_column..).take(defaults.len()).any(is_expression);
             }
-            Insn::Rewind { cursor_id, .. }
-            | Insn::Last { cursor_id, .. }
-            | Insn::SeekGE { cursor_id, .. }
-            | Insn::SeekGT { cursor_id, .. }
-            | Insn::SeekLE { cursor_id, .. }
-            | Insn::SeekLT { cursor_id, .. }
-                if cursor_id == cursor =>
-            {
-                return false;
-            }
+            _ if positioned(instruction) == Some(cursor) => return false,
             _ => {}
         }
     }

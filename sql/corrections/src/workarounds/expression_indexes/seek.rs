@@ -18,13 +18,13 @@ use std::collections::HashSet;
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_syntax::ast::equivalence::{column, operands};
 use ferrolite_sql_syntax::ast::equivalence::{is_same, negated};
+use ferrolite_sql_syntax::ast::from_clause::{self, update_from};
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::{core, unwrapped};
 use ferrolite_sql_syntax::ast::scope::{Origin, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{from_clause, properties};
 use turso_parser::ast::{
     Expr, FromClause, JoinConstraint, OneSelect, Operator, ResultColumn, Select, SelectTable, Stmt,
-    Update,
 };
 
 use super::{Keys, disguise};
@@ -46,10 +46,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         in_on: HashSet::new(),
         computed: Vec::new(),
     };
-    if let Stmt::Update(Update {
-        from: Some(from), ..
-    }) = stmt
-    {
+    if let Some(from) = update_from(stmt) {
         comparisons.add_joins(from);
     }
     visit::statement(stmt, scope, &mut comparisons)
@@ -178,8 +175,7 @@ impl Comparisons {
             return cast_affinity(expr);
         };
         // In the row of a trigger, only the rowid has an affinity.
-        let is_row = |row: &str| found.source.name.eq_ignore_ascii_case(row);
-        if (is_row("new") || is_row("old")) && !found.is_rowid() {
+        if found.source.is_new_or_old() && !found.is_rowid() {
             return None;
         }
         found.origin().map_or_else(

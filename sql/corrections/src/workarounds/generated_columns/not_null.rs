@@ -22,11 +22,11 @@ use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{InsertFlags, Insn, PreparedProgram};
 use ferrolite_sql_runtime::error::code;
 use ferrolite_sql_runtime::transaction;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
+use limbo_core::Statement;
 use limbo_core::schema::{
     BTreeTable, CheckConstraint, Column, collect_column_dependencies_of_expr,
 };
-use limbo_core::{LimboError, Statement};
 use turso_parser::ast::{Expr, Name, ResolveType};
 
 use super::row_writes;
@@ -140,11 +140,10 @@ pub fn check_enforced(statement: &Statement) -> Result {
         && prepared.change_cnt_on
         && programs::any(prepared, &needs_check)
     {
-        return Err(LimboError::ParseError(
+        return refuse(
             "this statement is not supported under PRAGMA ignore_check_constraints, because the SQL engine would not \
-             check NOT NULL on a generated column; switch the PRAGMA off"
-                .to_owned(),
-        ));
+             check NOT NULL on a generated column; switch the PRAGMA off",
+        );
     }
     Ok(())
 }

@@ -15,9 +15,8 @@ use std::sync::Arc;
 use ferrolite_sql_functions::Collation;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use ferrolite_sql_syntax::parser;
-use limbo_core::LimboError;
 use limbo_core::schema::{Index, Schema};
 use turso_parser::ast::Stmt;
 
@@ -31,11 +30,11 @@ pub fn prepare(client: &SessionContext, stmt: &mut Stmt) -> Result {
     for index in temporary.iter().flat_map(|schema| completed(schema)) {
         let name = name.as_ref().map(|name| name.name.as_str());
         let Some(name) = name.filter(|name| Collation::named(name).is_none()) else {
-            return Err(LimboError::ParseError(format!(
+            return refuse(format!(
                 "REINDEX of several tables is not supported while the temporary table {} has a UNIQUE generated \
                  column; name each table",
                 index.table_name
-            )));
+            ));
         };
         if name.eq_ignore_ascii_case(&index.name) || name.eq_ignore_ascii_case(&index.table_name) {
             if let Some(nothing) = parser::definition("SELECT 1 WHERE FALSE") {

@@ -13,11 +13,10 @@ use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::scope::affinity::compares_like;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_syntax::edits::nesting::nest;
-use turso_parser::ast::{CompoundOperator, Expr, Literal, Select, SelectBody, SortedColumn};
-
-pub(crate) struct CompoundIn;
+use turso_parser::ast::{CompoundOperator, Expr, Select, SelectBody, SortedColumn, Stmt};
 
 /// Whether the expression is an IN whose query has an EXCEPT, or a UNION and LIMIT, and no ORDER BY.
 pub(crate) fn may_apply(expr: &Expr) -> bool {
@@ -32,16 +31,15 @@ pub(crate) fn may_apply(expr: &Expr) -> bool {
         })
 }
 
-impl Visitor for CompoundIn {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::all_exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         if may_apply(expr)
             && let Expr::InSelect { lhs, rhs, .. } = expr
             && (rhs.limit.is_some() || may_convert(lhs, rhs, scope))
         {
             separate(rhs);
         }
-        Ok(Descend::Yes)
-    }
+    })
 }
 
 /// Whether the comparison may convert a value that an arm returns.
@@ -64,7 +62,7 @@ fn separate(query: &mut Select) {
     };
     if last + 1 == compounds.len() {
         query.order_by.push(SortedColumn {
-            expr: Box::new(Expr::Literal(Literal::Numeric("1".to_owned()))),
+            expr: Box::new(build::number(1)),
             order: None,
             nulls: None,
         });

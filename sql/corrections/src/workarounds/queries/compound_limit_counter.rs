@@ -8,7 +8,7 @@
 //! that it decrements. A correlated query would then continue with the remainder of its previous run. The edited program
 //! keeps a copy of each, and restores it where the query checks that it is an integer.
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::instructions::{copy, numbered};
 use ferrolite_sql_bytecode::operands::expression_output;
 use ferrolite_sql_bytecode::programs::{self, address, allocate, at, insert_before, instructions};
 use ferrolite_sql_bytecode::recognition::Recognition;
@@ -68,18 +68,13 @@ fn counter(program: &PreparedProgram, check: usize, register: usize) -> Option<C
 }
 
 pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
-    let copy = |src_reg, dst_reg| Insn::Copy {
-        src_reg,
-        dst_reg,
-        extra_amount: 0,
-    };
     for counter in counters(program).collect::<Vec<_>>() {
         let Some(loaded) = counter.loaded else {
             return Ok(Recognition::Failed);
         };
         let initial = allocate(program, 1);
-        insert_before(program, loaded, [copy(counter.register, initial)])?;
-        insert_before(program, counter.check, [copy(initial, counter.register)])?;
+        insert_before(program, loaded, [copy(counter.register, initial, 1)])?;
+        insert_before(program, counter.check, [copy(initial, counter.register, 1)])?;
     }
     Ok(Recognition::Complete)
 }

@@ -10,13 +10,14 @@
 //! [keeps the affinity](ferrolite_sql_syntax::ast::scope::affinity::with_affinity). The rule applies where all versions of SQLite
 //! agree: the first arm returns a REAL column, and no other arm may return text.
 
+use ferrolite_sql_syntax::ast::from_clause::{self, update_from};
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::edits::nesting::nest_with;
 use ferrolite_sql_syntax::edits::real_columns::{as_real, mixed_columns};
-use turso_parser::ast::{FromClause, Select, SelectTable, Stmt, Update, With};
+use turso_parser::ast::{FromClause, Select, SelectTable, Stmt, With};
 
 use crate::compat::queries::compound_subquery::is_compound;
 
@@ -32,31 +33,22 @@ type Convert = fn(&mut Select, &Scope<'_>);
 
 /// Calls `convert` for each subquery in FROM, and each common table expression that is not recursive.
 pub(super) fn each_table(stmt: &mut Stmt, outer: &Scope<'_>, convert: Convert) -> Result {
-    visit::statement(stmt, outer, &mut Tables(convert))?;
+    visit::selects_done(stmt, outer, Mode::NAMES, |query, outer| {
+        let mut scope = Scope::within(outer);
+        if let Some(with) = &mut query.with {
+            in_with(with, &mut scope, convert)?;
+        }
+        from_clause::froms(query).for_each(|from| in_from(from, &scope, convert));
+        Ok(())
+    })?;
     let mut scope = Scope::within(outer);
     if let Some(Some(with)) = properties::with_of(stmt) {
         in_with(with, &mut scope, convert)?;
     }
-    if let Stmt::Update(Update {
-        from: Some(from), ..
-    }) = stmt
-    {
+    if let Some(from) = update_from(stmt) {
         in_from(from, &scope, convert);
     }
     Ok(())
-}
-
-struct Tables(Convert);
-
-impl Visitor for Tables {
-    fn select_done(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &mut query.with {
-            in_with(with, &mut scope, self.0)?;
-        }
-        from_clause::froms(query).for_each(|from| in_from(from, &scope, self.0));
-        Ok(())
-    }
 }
 
 /// Rewrites the common table expressions that are not recursive, and adds all of them to `scope`.

@@ -14,7 +14,7 @@ use std::collections::HashSet;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
 use turso_parser::ast::{Expr, Select, Stmt, With};
 
 use crate::compat::queries::unused_ctes::retain_used;
@@ -127,36 +127,20 @@ fn is_correlated(
     outer: &Scope<'_>,
     quoted_columns: &HashSet<String>,
 ) -> Result<bool> {
-    let mut scope = Scope::within(outer);
-    scope.define(with);
-    let mut unresolved = Unresolved {
-        quoted_columns,
-        is_found: false,
-    };
-    for table in &mut with.ctes {
-        visit::select(&mut table.select, &scope, &mut unresolved)?;
+    let scope = Scope::for_with(Some(with), outer);
+    let mut is_found = false;
+    for query in with.ctes.iter_mut().map(|table| &mut table.select) {
+        visit::all_exprs(query, &scope, Mode::NAMES_IN_ON, |expr, scope| {
+            is_found |= match expr {
+                Expr::Id(name)
+                    if !name.quoted_with('"') || quoted_columns.contains(name.as_str()) =>
+                {
+                    is_unresolved(name.as_str(), scope)
+                }
+                Expr::Qualified(table, _) => scope.lacks_table(table.as_str()),
+                _ => false,
+            };
+        })?;
     }
-    Ok(unresolved.is_found)
-}
-
-struct Unresolved<'a> {
-    quoted_columns: &'a HashSet<String>,
-    is_found: bool,
-}
-
-impl Visitor for Unresolved<'_> {
-    const ALIASES_IN_ON: bool = true;
-
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        self.is_found |= match expr {
-            Expr::Id(name)
-                if !name.quoted_with('"') || self.quoted_columns.contains(name.as_str()) =>
-            {
-                is_unresolved(name.as_str(), scope)
-            }
-            Expr::Qualified(table, _) => scope.lacks_table(table.as_str()),
-            _ => false,
-        };
-        Ok(Descend::Yes)
-    }
+    Ok(is_found)
 }

@@ -9,52 +9,37 @@
 //! its search key, or adds unmatched rows that an earlier ON must not filter. It does not defer a scalar subquery.
 
 use ferrolite_sql_syntax::ast::patterns::is_literal_or_parameter;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use turso_parser::ast::{Expr, JoinConstraint, OneSelect, Operator, Select};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::edits::build;
+use turso_parser::ast::{Expr, JoinConstraint, Operator, Stmt};
 
-pub(crate) struct DeferredExists;
-
-impl Visitor for DeferredExists {
-    const NEEDS_NAMES: bool = false;
-
-    fn select_done(&mut self, select: &mut Select, scope: &Scope<'_>) -> Result {
-        for member in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } = member
-                && !from.joins.is_empty()
-            {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::selects_done(stmt, scope, Mode::SYNTAX, |select, scope| {
+        for (_, from, where_clause) in from_clause::arms(select) {
+            if !from.joins.is_empty() {
                 let mut precedes_right = false;
                 for join in from.joins.iter_mut().rev() {
                     match &mut join.constraint {
-                        Some(JoinConstraint::On(on)) if precedes_right => {
-                            visit::expr(on, scope, &mut Nest)?
-                        }
-                        Some(JoinConstraint::On(on)) => visit::expr(on, scope, &mut Comparisons)?,
+                        Some(JoinConstraint::On(on)) if precedes_right => nest(on, scope)?,
+                        Some(JoinConstraint::On(on)) => nest_compared(on, scope)?,
                         Some(JoinConstraint::Using(_)) | None => {}
                     }
                     precedes_right |= properties::is_right(join.operator);
                 }
                 if let Some(condition) = where_clause {
-                    visit::expr(condition, scope, &mut Comparisons)?;
+                    nest_compared(condition, scope)?;
                 }
             }
         }
         Ok(())
-    }
+    })
 }
 
-/// Finds the comparisons that may become searches.
-struct Comparisons;
-
-impl Visitor for Comparisons {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+/// Like [`nest`], within the comparisons that may become searches.
+fn nest_compared(condition: &mut Expr, scope: &Scope<'_>) -> Result {
+    visit::exprs(condition, scope, Mode::SYNTAX, |expr, scope| {
         let may_search = match expr {
             Expr::Binary(_, Operator::And | Operator::Or, _) | Expr::Parenthesized(_) => {
                 return Ok(Descend::Yes);
@@ -66,26 +51,22 @@ impl Visitor for Comparisons {
             _ => false,
         };
         if may_search {
-            visit::expr(expr, scope, &mut Nest)?;
+            nest(expr, scope)?;
         }
         Ok(Descend::No)
-    }
+    })
 }
 
 /// Moves each EXISTS of an expression into a scalar subquery.
-struct Nest;
-
-impl Visitor for Nest {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+fn nest(expr: &mut Expr, scope: &Scope<'_>) -> Result {
+    visit::exprs(expr, scope, Mode::SYNTAX, |expr, _| {
         Ok(match expr {
             Expr::Exists(_) => {
-                *expr = Expr::Subquery(Box::new(properties::select_value(std::mem::take(expr))));
+                *expr = build::scalar(std::mem::take(expr));
                 Descend::No
             }
             Expr::Subquery(_) | Expr::InSelect { .. } => Descend::No,
             _ => Descend::Yes,
         })
-    }
+    })
 }

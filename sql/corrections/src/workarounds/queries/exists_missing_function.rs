@@ -13,24 +13,20 @@ use ferrolite_sql_functions as functions;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use ferrolite_sql_syntax::edits::nesting::nest;
 use limbo_core::{WalkControl, walk_expr_mut};
-use turso_parser::ast::{Expr, OneSelect, Select};
+use turso_parser::ast::{Expr, OneSelect, Select, Stmt};
 
-pub(crate) struct ExistsMissingFunction;
-
-impl Visitor for ExistsMissingFunction {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::exprs(stmt, scope, Mode::SYNTAX, |expr, _| {
         if let Expr::Exists(query) = expr
             && returns_missing_call(query)?
         {
             nest(query);
         }
         Ok(Descend::Yes)
-    }
+    })
 }
 
 /// A compound query is [nested in any case](crate::compat::queries::compound_subquery), so only the first arm matters.

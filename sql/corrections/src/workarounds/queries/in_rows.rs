@@ -12,17 +12,15 @@ use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_functions::Collation;
 use ferrolite_sql_syntax::ast::aggregates::contents::{is_aggregate, is_subquery};
 use ferrolite_sql_syntax::ast::patterns::{is_column, is_literal_or_parameter};
-use ferrolite_sql_syntax::ast::properties::alone;
+use ferrolite_sql_syntax::ast::properties::{self, alone};
 use ferrolite_sql_syntax::ast::row_values::{unwrapped, values};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::scope::affinity::compares_like;
 use ferrolite_sql_syntax::ast::scope::collation::explicit;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use turso_parser::ast::{
-    CompoundOperator, CompoundSelect, Expr, OneSelect, ResultColumn, Select, UnaryOperator,
+    CompoundOperator, CompoundSelect, Expr, OneSelect, ResultColumn, Select, Stmt, UnaryOperator,
 };
-
-pub(crate) struct InRows;
 
 type Row = [Box<Expr>];
 
@@ -49,19 +47,19 @@ fn may_be_typed(value: &Expr) -> bool {
     }
 }
 
-impl Visitor for InRows {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         if !may_apply(expr) {
             return Ok(Descend::Yes);
         }
-        let mut counts = CountsRows(false);
+        let mut counts = false;
         if let Expr::InList { rhs, .. } = expr {
             for row in rhs {
-                visit::expr(row, scope, &mut counts)?;
+                counts |= counts_rows(row, scope)?;
             }
         }
         if let Expr::InList { lhs, not, rhs } = expr
-            && !counts.0
+            && !counts
             && let Some(left) = values(lhs)
             && let Some(rows) = rhs
                 .iter()
@@ -81,24 +79,20 @@ impl Visitor for InRows {
             select_last_row(rhs);
         }
         Ok(Descend::Yes)
-    }
+    })
 }
 
 /// Finds an aggregate without a column, such as `count(*)`. SQLite rejects it in a list, and in a query it would count
 /// that query's row.
-struct CountsRows(bool);
-
-impl Visitor for CountsRows {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.0 |= is_aggregate(expr)
-            && !matches!(expr, Expr::FunctionCall { args, .. } if !args.iter().all(|it| is_literal_or_parameter(it)));
-        Ok(match is_subquery(expr) {
-            true => Descend::No,
-            false => Descend::Yes,
-        })
-    }
+fn counts_rows(row: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
+    let mut found = false;
+    visit::exprs(row, scope, Mode::SYNTAX, |expr, _| {
+        let has_column = |args: &Row| !args.iter().all(|it| is_literal_or_parameter(it));
+        found |= is_aggregate(expr)
+            && !matches!(expr, Expr::FunctionCall { args, .. } if has_column(args));
+        Ok(Descend::unless(is_subquery(expr)))
+    })?;
+    Ok(found)
 }
 
 /// Whether some value would be compared differently in the last row.
@@ -144,14 +138,8 @@ fn select_last_row(query: &mut Select) {
         return;
     }
     let last = rows.pop().into_iter().flatten();
-    let select = OneSelect::Select {
-        distinctness: None,
-        columns: last.map(|value| ResultColumn::Expr(value, None)).collect(),
-        from: None,
-        where_clause: None,
-        group_by: None,
-        window_clause: Vec::new(),
-    };
+    let columns = last.map(|value| ResultColumn::Expr(value, None));
+    let select = properties::plain(columns.collect(), None);
     if rows.is_empty() {
         query.body.select = select;
     } else {

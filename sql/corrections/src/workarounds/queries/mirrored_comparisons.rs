@@ -12,10 +12,12 @@
 use std::collections::HashSet;
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::equivalence;
 use ferrolite_sql_syntax::ast::properties::bracketed;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Scope, collation};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
+use ferrolite_sql_syntax::edits::build;
 use turso_parser::ast::{Expr, Operator, Stmt, UnaryOperator};
 
 /// Whether an expression is a comparison whose collation may depend on the order of its operands.
@@ -35,7 +37,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let mut names = ComparedNames::default();
     visit::statement(stmt, scope, &mut names)?;
     match names.needs_resolution {
-        true => visit::statement(stmt, scope, &mut Respell::default()),
+        true => respell(stmt, scope),
         false => Ok(()),
     }
 }
@@ -52,13 +54,8 @@ fn column(operand: &Expr) -> &Expr {
 
 /// Returns the name of an operand's column in lowercase. It is empty for any other expression.
 fn name(operand: &Expr) -> String {
-    match column(operand) {
-        Expr::Id(name)
-        | Expr::Name(name)
-        | Expr::Qualified(_, name)
-        | Expr::DoublyQualified(_, _, name) => name.as_str().to_ascii_lowercase(),
-        _ => String::new(),
-    }
+    let found = equivalence::column(column(operand));
+    found.map_or_else(String::new, |(_, name)| name.as_str().to_ascii_lowercase())
 }
 
 #[derive(Default)]
@@ -149,29 +146,24 @@ impl Operand {
     }
 }
 
-#[derive(Default)]
-struct Respell {
-    /// The operands of the comparisons that remain.
-    kept: HashSet<(Operand, Operand)>,
-}
-
-impl Visitor for Respell {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+fn respell(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    // The operands of the comparisons that remain.
+    let mut kept = HashSet::new();
+    visit::exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         if may_apply(expr)
             && let Expr::Binary(left, operator, right) = expr
             && let (first, second) = (Operand::of(left, scope), Operand::of(right, scope))
             && first.competes(&second)
         {
-            if self.kept.contains(&(second.clone(), first.clone()))
-                || mirrors_index(left, right, scope)?
+            if kept.contains(&(second.clone(), first.clone())) || mirrors_index(left, right, scope)?
             {
                 *expr = respelled(left, *operator, right);
             } else {
-                self.kept.insert((first, second));
+                kept.insert((first, second));
             }
         }
         Ok(Descend::Yes)
-    }
+    })
 }
 
 /// Returns a comparison in a form that the engine does not take for its mirror image.
@@ -189,13 +181,7 @@ fn respelled(left: &Expr, operator: Operator, right: &Expr) -> Expr {
     };
     let connective = if not { Operator::Or } else { Operator::And };
     let pairs = lefts.iter().zip(rights);
-    let pairs = pairs.map(|(left, right)| {
-        Expr::Binary(
-            bracketed(*left.clone()),
-            operator,
-            bracketed(*right.clone()),
-        )
-    });
+    let pairs = pairs.map(|(left, right)| build::binary(*left.clone(), operator, *right.clone()));
     let all = pairs.reduce(|all, next| Expr::Binary(Box::new(all), connective, Box::new(next)));
     *bracketed(all.unwrap_or_default())
 }

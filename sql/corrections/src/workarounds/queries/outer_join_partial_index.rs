@@ -12,38 +12,22 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::properties::{self, is_left, is_right};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use ferrolite_sql_syntax::ast::{chains, from_clause};
-use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, Operator, Select, SelectTable, Stmt, Update,
-};
+use turso_parser::ast::{Expr, FromClause, JoinConstraint, Operator, SelectTable, Stmt};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    if let Stmt::Update(Update {
-        with,
-        from: Some(from),
-        ..
-    }) = stmt
-    {
-        let mut outer = Scope::within(scope);
-        with.iter().for_each(|with| outer.define(with));
+    if let Some((from, outer)) = from_clause::of_update(stmt, scope) {
         rewrite_joins(from, &outer)?;
     }
-    visit::statement(stmt, scope, &mut OuterJoins)
-}
-
-struct OuterJoins;
-
-impl Visitor for OuterJoins {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+    visit::selects_done(stmt, scope, Mode::NAMES, |select, outer| {
         let around = Scope::for_query(select, outer);
         from_clause::froms(select).try_for_each(|from| rewrite_joins(from, &around))
-    }
+    })
 }
 
 fn rewrite_joins(from: &mut FromClause, outer: &Scope<'_>) -> Result {
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
+    let scope = Scope::for_from(Some(from), outer);
     for (table, _) in properties::tables(from) {
         if let SelectTable::Sub(group, _) = table {
             rewrite_joins(group, outer)?;
@@ -58,9 +42,8 @@ fn rewrite_joins(from: &mut FromClause, outer: &Scope<'_>) -> Result {
         let mut terms = chains::terms((**on).clone(), Operator::And);
         let mut is_changed = false;
         for term in &mut terms {
-            let mut read = Tables::default();
-            visit::expr(term, &scope, &mut read)?;
-            if let ([only], true) = (read.names.as_slice(), read.has_partial_index)
+            let (names, has_partial_index) = tables_of(term, &scope)?;
+            if let ([only], true) = (names.as_slice(), has_partial_index)
                 && filtered.is_none_or(|it| !it.as_str().eq_ignore_ascii_case(only))
             {
                 *term = properties::not_indexed(std::mem::take(term));
@@ -74,26 +57,23 @@ fn rewrite_joins(from: &mut FromClause, outer: &Scope<'_>) -> Result {
     Ok(())
 }
 
-/// The tables that a condition reads outside of its subqueries, which the condition of an index cannot have.
-#[derive(Default)]
-struct Tables {
-    names: Vec<String>,
-    has_partial_index: bool,
-}
-
-impl Visitor for Tables {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+/// Returns the tables that a condition reads outside of its subqueries, which the condition of an index cannot have,
+/// and whether one of them has a partial index.
+fn tables_of(condition: &mut Expr, scope: &Scope<'_>) -> Result<(Vec<String>, bool)> {
+    let (mut names, mut has_partial_index) = (Vec::new(), false);
+    visit::exprs(condition, scope, Mode::NAMES, |expr, scope| {
         if let Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } = expr {
             return Ok(Descend::No);
         }
         if let Some(source) = scope.column(expr).map(|it| it.source)
-            && !self.names.contains(&source.name)
+            && !names.contains(&source.name)
         {
-            self.names.push(source.name.clone());
+            names.push(source.name.clone());
             let tables = source.table().into_iter();
             let mut indexes = tables.flat_map(|it| scope.schema.get_indices(MAIN, it.get_name()));
-            self.has_partial_index |= indexes.any(|it| it.where_clause.is_some());
+            has_partial_index |= indexes.any(|it| it.where_clause.is_some());
         }
         Ok(Descend::Yes)
-    }
+    })?;
+    Ok((names, has_partial_index))
 }

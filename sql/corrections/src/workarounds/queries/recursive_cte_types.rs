@@ -15,43 +15,29 @@ use ferrolite_sql_functions::Collation;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::aggregates::ownership::Query;
 use ferrolite_sql_syntax::ast::patterns::is_column;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::affinity::{ValueType, compares_like, with_affinity};
 use ferrolite_sql_syntax::ast::scope::collation::like_column;
 use ferrolite_sql_syntax::ast::scope::{self, Output, ResolvedColumn, Scope, Source};
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor, refuse};
+use ferrolite_sql_syntax::ast::{from_clause, properties};
 use ferrolite_sql_syntax::edits::nesting::nest_with;
 use ferrolite_sql_syntax::edits::result_columns::show_each;
-use ferrolite_sql_syntax::edits::split;
-use limbo_core::LimboError;
+use ferrolite_sql_syntax::edits::{build, split};
 use turso_parser::ast::{
     As, CommonTableExpr, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Name, OneSelect,
-    Operator, ResultColumn, Select, SelectBody, SelectTable, Stmt, With,
+    Operator, ResultColumn, Select, SelectBody, Stmt, With,
 };
 
+use crate::compat::queries::recursive_subquery_types::each_recursive_with;
+
 pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
-    if let Some(Some(with)) = properties::with_of(stmt) {
-        in_with(with, outer)?;
-    }
-    visit::statement(stmt, outer, &mut RecursiveCteTypes)
-}
-
-struct RecursiveCteTypes;
-
-impl Visitor for RecursiveCteTypes {
-    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
-        query.with.iter_mut().try_for_each(|it| in_with(it, outer))
-    }
+    each_recursive_with(stmt, outer, in_with)
 }
 
 fn in_with(with: &mut With, outer: &Scope<'_>) -> Result {
-    if !with.ctes.iter().any(|it| scope::initial_arms(it).is_some()) {
-        return Ok(());
-    }
     define_before_use(with, outer)?;
-    let mut scope = Scope::within(outer);
-    scope.define(with);
+    let scope = Scope::for_with(Some(with), outer);
     with.ctes.iter_mut().try_for_each(|it| correct(it, &scope))
 }
 
@@ -150,11 +136,8 @@ fn merge_initial_arms(body: &mut SelectBody, initial: usize, first: &[Output], s
     let mut query = properties::alone(select);
     query.body.compounds = body.compounds.drain(..initial - 1).collect();
     nest_with(&mut query, scope, |at, column| {
-        match first.get(at).and_then(affinity).zip(first.get(at)) {
-            Some((affinity, output)) => match output.collation {
-                Some(collation) => like_column(column, affinity, collation),
-                None => column,
-            },
+        match first.get(at).and_then(|it| affinity(it).zip(it.collation)) {
+            Some((affinity, collation)) => like_column(column, affinity, collation),
             None => column,
         }
     });
@@ -163,16 +146,10 @@ fn merge_initial_arms(body: &mut SelectBody, initial: usize, first: &[Output], s
 
 /// Gives the columns of the recursive reference in an arm their affinities.
 fn type_references(arm: &mut OneSelect, table: &Name, outer: &Scope<'_>) -> Result {
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        ..
-    } = arm
-    else {
+    let Some((columns, from, _)) = from_clause::of_arm(arm) else {
         return Ok(());
     };
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
+    let scope = Scope::for_from(Some(from), outer);
     let Some(own) = scope.sources.iter().find(|it| outer.is_cte(table, it)) else {
         return Ok(());
     };
@@ -181,10 +158,10 @@ fn type_references(arm: &mut OneSelect, table: &Name, outer: &Scope<'_>) -> Resu
         show_each(columns, &scope);
         merged = scope.sources.iter().flat_map(|it| &it.merged).collect();
         if contents::has_star(columns) || !using_to_on(from, &scope) {
-            return Err(LimboError::ParseError(format!(
+            return refuse(format!(
                 "USING or NATURAL cannot join the recursive table {} here, because the columns have different types: use ON",
                 table.as_str()
-            )));
+            ));
         }
     }
     let mut references = References {
@@ -219,7 +196,7 @@ fn merges_differently(own: &Source, scope: &Scope<'_>) -> bool {
 
 /// Replaces USING and NATURAL with ON. Returns false if a merged column is not simply that of a named table.
 fn using_to_on(from: &mut FromClause, scope: &Scope<'_>) -> bool {
-    let is_nested = properties::tables(from).any(|(it, _)| matches!(it, SelectTable::Sub(..)));
+    let is_nested = properties::has_nested_join(from);
     if is_nested || properties::has_right(from) || !scope.has_distinct_names() {
         return false;
     }
@@ -233,7 +210,7 @@ fn using_to_on(from: &mut FromClause, scope: &Scope<'_>) -> bool {
             let Some(left) = left.filter(|it| !std::ptr::eq(*it, right)) else {
                 return false;
             };
-            let [left, right] = [left, right].map(|it| Box::new(qualified(it, name)));
+            let [left, right] = [left, right].map(|it| Box::new(build::qualified(&it.name, name)));
             let equal = Expr::Binary(left, Operator::Equals, right);
             condition = properties::both(condition, Some(Box::new(equal)));
         }
@@ -244,13 +221,6 @@ fn using_to_on(from: &mut FromClause, scope: &Scope<'_>) -> bool {
         }
     }
     true
-}
-
-fn qualified(source: &Source, column: &str) -> Expr {
-    Expr::Qualified(
-        Name::exact(source.name.clone()),
-        Name::exact(column.to_owned()),
-    )
 }
 
 /// Visits an arm, and rewrites the columns of its recursive reference.
@@ -309,7 +279,7 @@ impl References<'_> {
             && let Some(found) = scope.find(None, name)
             && scope.is_ambiguous(name)
         {
-            *expr = qualified(found.source, name);
+            *expr = build::qualified(&found.source.name, name);
         }
     }
 
@@ -363,8 +333,7 @@ impl Visitor for References<'_> {
             let OneSelect::Select { columns, from, .. } = arm else {
                 continue;
             };
-            let mut scope = Scope::within(&around);
-            from.iter().for_each(|from| scope.add_from(from));
+            let scope = Scope::for_from(from.as_ref(), &around);
             for column in columns {
                 if let ResultColumn::Expr(expr, alias) = column
                     && !alias.as_ref().is_some_and(As::is_explicit)

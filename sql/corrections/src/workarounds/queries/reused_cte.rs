@@ -10,20 +10,20 @@
 //! table. References from other definitions then share one plan with its cursors, so that an inner loop ends the outer one.
 //! It also computes a table again for each part of a compound query, which shows if it calls `random()` or similar.
 
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Node, Result, Visitor};
 use ferrolite_sql_syntax::edits::nesting::nest;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Materialized, Select, Stmt, With};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let mut rule = ReusedCte::default();
-    let is_write = !matches!(stmt, Stmt::Select(_));
-    if is_write && let Some(mut with) = properties::with_of(stmt).and_then(Option::take) {
-        let mut inner = InnerDefinitions::default();
-        visit::statement(stmt, scope, &mut inner)?;
+    if let Some(mut with) = properties::with_of(stmt).and_then(Option::take) {
+        let mut inner = TableReferences::default();
+        add_inner(stmt, scope, &mut inner)?;
         let all = TableReferences::in_statement(stmt, scope.schema)?;
         mark(&mut with, all, inner, &mut rule, scope.schema)?;
         if let Some(place) = properties::with_of(stmt) {
@@ -45,10 +45,7 @@ impl Visitor for ReusedCte {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.follows_subquery |= matches!(
-            expr,
-            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. }
-        );
+        self.follows_subquery |= contents::is_subquery(expr);
         Ok(Descend::Yes)
     }
 
@@ -56,8 +53,8 @@ impl Visitor for ReusedCte {
         let Some(mut with) = query.with.take() else {
             return Ok(());
         };
-        let mut inner = InnerDefinitions::default();
-        visit::select(query, &Scope::of(outer.schema), &mut inner)?;
+        let mut inner = TableReferences::default();
+        add_inner(query, &Scope::of(outer.schema), &mut inner)?;
         let all = TableReferences::within(query, outer.schema)?;
         // The parts of a compound query share a table only if its WITH is further out.
         if mark(&mut with, all, inner, self, outer.schema)? && !query.body.compounds.is_empty() {
@@ -72,17 +69,17 @@ impl Visitor for ReusedCte {
 fn mark(
     with: &mut With,
     mut all: TableReferences,
-    mut inner: InnerDefinitions,
+    mut inner: TableReferences,
     rule: &mut ReusedCte,
     schema: &Schema,
 ) -> Result<bool> {
     let mut has_marked = false;
     for table in &mut with.ctes {
-        visit::select(&mut table.select, &Scope::of(schema), &mut inner)?;
+        add_inner(&mut table.select, &Scope::of(schema), &mut inner)?;
         rule.follows_volatile |= ExprProperties::inside(&mut table.select, schema)?.volatile;
     }
     let is_uncounted = rule.follows_subquery || rule.follows_volatile;
-    if !is_uncounted && inner.0.names().next().is_none() {
+    if !is_uncounted && inner.names().next().is_none() {
         return Ok(false);
     }
     for table in &mut with.ctes {
@@ -90,7 +87,7 @@ fn mark(
     }
     for table in &mut with.ctes {
         let name = &table.tbl_name;
-        if (is_uncounted || inner.0.of(name) > 0)
+        if (is_uncounted || inner.of(name) > 0)
             && all.of(name) > 1
             && TableReferences::within(&mut table.select, schema)?.of(name) == 0
         {
@@ -102,14 +99,9 @@ fn mark(
 }
 
 /// Collects the references in the definitions of every WITH.
-#[derive(Default)]
-struct InnerDefinitions(TableReferences);
-
-impl Visitor for InnerDefinitions {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+fn add_inner(node: &mut impl Node, scope: &Scope<'_>, inner: &mut TableReferences) -> Result {
+    visit::selects(node, scope, Mode::SYNTAX, |query, outer| {
         let mut tables = query.with.iter_mut().flat_map(|with| &mut with.ctes);
-        tables.try_for_each(|table| self.0.add(&mut table.select, outer.schema))
-    }
+        tables.try_for_each(|table| inner.add(&mut table.select, outer.schema))
+    })
 }

@@ -33,16 +33,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
 /// Returns the address of each `OpenRead` of an index cursor that is never positioned, with the cursor that the engine
 /// uses instead: the first one for the same index and the same reference to its table.
 fn unread_opens(program: &PreparedProgram) -> Vec<(usize, usize)> {
-    let positioned = instructions(program).filter_map(|instruction| match *instruction {
-        Insn::Rewind { cursor_id, .. }
-        | Insn::Last { cursor_id, .. }
-        | Insn::SeekGE { cursor_id, .. }
-        | Insn::SeekGT { cursor_id, .. }
-        | Insn::SeekLE { cursor_id, .. }
-        | Insn::SeekLT { cursor_id, .. } => Some(cursor_id),
-        _ => None,
-    });
-    let positioned: HashSet<usize> = positioned.collect();
+    let positioned: HashSet<usize> = instructions(program).filter_map(positioned).collect();
     let key = |cursor: usize| {
         let reference = programs::table_reference(program, cursor)?;
         Some((reference, &index_of(program, cursor)?.name))
@@ -57,4 +48,17 @@ fn unread_opens(program: &PreparedProgram) -> Vec<(usize, usize)> {
         _ => None,
     });
     opens.collect()
+}
+
+/// Returns the cursor that an instruction puts on the first row of a scan.
+pub(crate) fn positioned(instruction: &Insn) -> Option<usize> {
+    match *instruction {
+        Insn::Rewind { cursor_id, .. }
+        | Insn::Last { cursor_id, .. }
+        | Insn::SeekGE { cursor_id, .. }
+        | Insn::SeekGT { cursor_id, .. }
+        | Insn::SeekLE { cursor_id, .. }
+        | Insn::SeekLT { cursor_id, .. } => Some(cursor_id),
+        _ => None,
+    }
 }

@@ -8,31 +8,22 @@
 //! The engine materializes the first tables as that input, and then panics at a condition on one of them, because it
 //! misses the loop of the right table. It uses no hash join for a table that a correlated subquery reads.
 
+use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::properties::{self, has_right, is_right};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::edits::hash_joins::reading;
-use turso_parser::ast::{OneSelect, Select, SelectTable};
+use turso_parser::ast::{SelectTable, Stmt};
 
-pub(crate) struct RightJoinHashInput;
-
-impl Visitor for RightJoinHashInput {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::selects_done(stmt, scope, Mode::NAMES, |select, outer| {
         let around = Scope::for_query(select, outer);
-        for member in properties::members(select) {
-            let OneSelect::Select {
-                from: Some(from),
-                where_clause: condition @ Some(_),
-                ..
-            } = member
-            else {
+        for (_, from, condition) in from_clause::arms(select) {
+            let is_affected = condition.is_some() && has_right(from);
+            let Some((_, joins)) = from.joins.split_last().filter(|_| is_affected) else {
                 continue;
             };
-            let Some((_, joins)) = from.joins.split_last().filter(|_| has_right(from)) else {
-                continue;
-            };
-            let mut scope = Scope::within(&around);
-            scope.add_from(from);
+            let scope = Scope::for_from(Some(from), &around);
             let mut follows = matches!(&*from.select, SelectTable::Sub(it, _) if has_right(it));
             for join in joins {
                 if follows
@@ -46,5 +37,5 @@ impl Visitor for RightJoinHashInput {
             }
         }
         Ok(())
-    }
+    })
 }

@@ -8,14 +8,11 @@
 //! The engine does not look in enclosing queries, and counts subqueries and views among the tables that have a rowid.
 
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use limbo_core::LimboError;
-use turso_parser::ast::{Expr, Name};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, refuse};
+use turso_parser::ast::{Expr, Name, Stmt};
 
-pub(crate) struct RowidScope;
-
-impl Visitor for RowidScope {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         if let Expr::Id(name) = expr
             && is_rowid(name.as_str())
             && !scope.is_alias(name.as_str())
@@ -26,8 +23,7 @@ impl Visitor for RowidScope {
             if scope.is_ambiguous(name.as_str()) {
                 // The engine notices that only in the tables' own query.
                 if found.depth > 0 {
-                    let message = format!("ambiguous column name: {}", name.as_str());
-                    return Err(LimboError::ParseError(message));
+                    return refuse(format!("ambiguous column name: {}", name.as_str()));
                 }
             } else if let Some(qualified) = scope.find(Some(&found.source.name), name.as_str())
                 && std::ptr::eq(qualified.source, found.source)
@@ -36,5 +32,5 @@ impl Visitor for RowidScope {
             }
         }
         Ok(Descend::Yes)
-    }
+    })
 }

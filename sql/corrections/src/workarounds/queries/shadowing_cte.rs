@@ -9,23 +9,18 @@
 
 use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use turso_parser::ast::{As, Name, Select, SelectTable};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, Visitor};
+use turso_parser::ast::{As, Name, Select, SelectTable, Stmt};
 
-#[derive(Default)]
-pub(crate) struct ShadowingCte {
-    /// The number of renamed definitions.
-    renamed: usize,
-}
-
-impl Visitor for ShadowingCte {
-    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let mut renamed = 0_usize;
+    visit::selects(stmt, scope, Mode::NAMES, |query, outer| {
         let tables = query.with.iter().flat_map(|with| &with.ctes);
         let names = tables.map(|table| &table.tbl_name);
         let shadowing = names.filter(|name| !outer.lacks_table(name.as_str()));
         for old in shadowing.cloned().collect::<Vec<_>>() {
-            self.renamed += 1;
-            let new = Name::exact(format!("{}:inner{}", old.as_str(), self.renamed));
+            renamed += 1;
+            let new = Name::exact(format!("{}:inner{renamed}", old.as_str()));
             for table in query.with.iter_mut().flat_map(|with| &mut with.ctes) {
                 if table.tbl_name.as_str().eq_ignore_ascii_case(old.as_str()) {
                     table.tbl_name = new.clone();
@@ -34,7 +29,7 @@ impl Visitor for ShadowingCte {
             visit::select(query, &Scope::of(outer.schema), &mut Rename { old, new })?;
         }
         Ok(())
-    }
+    })
 }
 
 /// Renames the references to a table that the query does not define. They keep the old name as their alias.
@@ -55,17 +50,15 @@ impl Visitor for Rename {
         if scope.is_defined(self.old.as_str()) {
             return Ok(());
         }
-        for from in from_clause::froms(query) {
-            from_clause::tables(from, &mut |table| {
-                if let SelectTable::Table(name, alias, _) = table
-                    && name.namespace.is_none()
-                    && name.name.as_str().eq_ignore_ascii_case(self.old.as_str())
-                {
-                    let written = std::mem::replace(&mut name.name, self.new.clone());
-                    alias.get_or_insert(As::As(written));
-                }
-            });
-        }
+        from_clause::each_table(query, |table| {
+            if let SelectTable::Table(name, alias, _) = table
+                && name.namespace.is_none()
+                && name.name.as_str().eq_ignore_ascii_case(self.old.as_str())
+            {
+                let written = std::mem::replace(&mut name.name, self.new.clone());
+                alias.get_or_insert(As::As(written));
+            }
+        });
         Ok(())
     }
 }

@@ -189,13 +189,10 @@ impl Visitor for SubqueryAffinity {
         if self.depth == 0 || is_compound(query) || !may_apply(query) {
             return Ok(());
         }
-        let mut scope = Scope::for_query(query, outer);
-        let OneSelect::Select { columns, from, .. } = &mut query.body.select else {
+        let scope = Scope::for_first_arm(query, outer);
+        let OneSelect::Select { columns, .. } = &mut query.body.select else {
             return Ok(());
         };
-        if let Some(from) = from {
-            scope.add_from(from);
-        }
         for expr in properties::shown(columns).filter(|expr| is_subquery(expr)) {
             if let Some(affinity) = scalar_affinity(expr, &scope).filter(|it| *it != Affinity::None)
             {

@@ -10,11 +10,9 @@
 
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::edits::nesting::nest_with;
-use turso_parser::ast::{CompoundOperator, OneSelect, Select};
-
-pub(crate) struct UnionAllLimit;
+use turso_parser::ast::{CompoundOperator, OneSelect, Select, Stmt};
 
 /// Whether a query ends with UNION ALL, and has LIMIT but no ORDER BY.
 pub(crate) fn may_apply(query: &Select) -> bool {
@@ -24,8 +22,8 @@ pub(crate) fn may_apply(query: &Select) -> bool {
         && query.order_by.is_empty()
 }
 
-impl Visitor for UnionAllLimit {
-    fn select_done(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::selects_done(stmt, scope, Mode::NAMES, |query, outer| {
         if !may_apply(query) {
             return Ok(());
         }
@@ -41,7 +39,7 @@ impl Visitor for UnionAllLimit {
             }
         }
         Ok(())
-    }
+    })
 }
 
 fn is_not_counted(arm: &mut OneSelect, scope: &Scope<'_>) -> Result<bool> {

@@ -16,17 +16,19 @@ use std::collections::HashMap;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::foreign_keys::parent_affinity::is_internal;
+use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::patterns::is_column;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, all_of};
 use ferrolite_sql_syntax::ast::scope::{Relation, Scope};
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::tables::has_rowid;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, Visitor};
+use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    As, CommonTableExpr, CompoundOperator, Expr, FromClause, JoinedSelectTable, Materialized, Name,
-    OneSelect, Operator, QualifiedName, ResolveType, ResultColumn, Select, SelectTable, Stmt,
-    TriggerEvent, Update, With,
+    As, CommonTableExpr, CompoundOperator, Expr, FromClause, Materialized, Name, Operator,
+    QualifiedName, ResolveType, ResultColumn, Select, SelectTable, Stmt, TriggerEvent, Update,
+    With,
 };
 
 use crate::workarounds::changed_table::{is_correlated, reads_changed_column};
@@ -121,12 +123,7 @@ impl Visitor for DerivedTables {
             // The parts of a UNION ALL are merged only into a query that neither aggregates nor sorts them.
             let keeps_unions =
                 is_sorted || !properties::is_plain_part(member, &mut [], outer.schema)?;
-            if let OneSelect::Select {
-                columns,
-                from: Some(from),
-                where_clause: Some(condition),
-                ..
-            } = member
+            if let Some((columns, from, Some(condition))) = from_clause::of_arm(member)
                 && from.joins.is_empty()
                 && (self.is_materialized(&mut from.select, &around)?
                     || keeps_unions && self.is_union(&from.select, &around))
@@ -137,11 +134,7 @@ impl Visitor for DerivedTables {
                     && qualify_stars(columns, &from.select)
                 {
                     let table = std::mem::replace(&mut from.select, Box::new(single_row()));
-                    from.joins.push(JoinedSelectTable {
-                        operator: properties::CROSS,
-                        table,
-                        constraint: None,
-                    });
+                    from.joins.push(build::join(properties::CROSS, table));
                 } else if is_equated || is_searched(from, condition, Operator::Is, &around)? {
                     *from.select = materialized((*from.select).clone());
                 }
@@ -223,8 +216,7 @@ fn is_searched(
     by: Operator,
     around: &Scope<'_>,
 ) -> Result<bool> {
-    let mut scope = Scope::within(around);
-    scope.add_from(from);
+    let scope = Scope::for_from(Some(from), around);
     let mut terms = Vec::new();
     properties::parts(condition, &mut terms);
     let sides = terms.into_iter().filter_map(|term| match term {
@@ -234,27 +226,18 @@ fn is_searched(
     for (left, right) in sides {
         for (key, value) in [(left, right), (right, left)] {
             if scope.column(key).is_some_and(|it| it.depth == 0) {
-                let mut columns = Columns::default();
-                visit::expr(&mut value.clone(), &scope, &mut columns)?;
-                if !columns.has_other {
+                let (mut value, mut has_other) = (value.clone(), false);
+                visit::all_exprs(&mut value, &scope, Mode::NAMES, |expr, scope| {
+                    has_other |=
+                        is_column(expr) && scope.column(expr).is_none_or(|it| it.depth == 0);
+                })?;
+                if !has_other {
                     return Ok(true);
                 }
             }
         }
     }
     Ok(false)
-}
-
-#[derive(Default)]
-struct Columns {
-    has_other: bool,
-}
-
-impl Visitor for Columns {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        self.has_other |= is_column(expr) && scope.column(expr).is_none_or(|it| it.depth == 0);
-        Ok(Descend::Yes)
-    }
 }
 
 /// Restricts `*` to a table. Returns whether that is possible.
@@ -281,19 +264,12 @@ pub(crate) fn materialized(table: SelectTable) -> SelectTable {
             select: all_of(table),
         }],
     });
-    SelectTable::Select {
-        select,
-        alias,
-        lateral: false,
-    }
+    build::derived(select, alias)
 }
 
 fn single_row() -> SelectTable {
     let name = As::As(Name::exact("ferrolite_row".to_owned()));
     let column = ResultColumn::Expr(Box::new(properties::nothing()), Some(name));
-    SelectTable::Select {
-        select: properties::alone(properties::plain(vec![column], None)),
-        alias: None,
-        lateral: false,
-    }
+    let row = properties::alone(properties::plain(vec![column], None));
+    build::derived(row, None)
 }

@@ -17,6 +17,7 @@ use ferrolite_sql_syntax::ast::properties::{self, all_of};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_syntax::edits::nesting::unique_names;
 use turso_parser::ast::{
     IndexedColumn, Materialized, Name, QualifiedName, Select, SelectTable, Stmt, With,
@@ -28,14 +29,9 @@ const PREFIX: &str = "ferrolite_once:";
 pub(crate) fn mark(stmt: &mut Stmt, scope: &Scope<'_>, names: HashSet<String>) -> Result {
     let mut marker = Marker { names, marked: 0 };
     visit::statement(stmt, scope, &mut marker)?;
-    if !matches!(stmt, Stmt::Select(_))
-        && let Some(mut with) = properties::with_of(stmt).and_then(Option::take)
-    {
-        marker.with(
-            &mut with,
-            TableReferences::in_statement(stmt, scope.schema)?,
-            scope,
-        )?;
+    if let Some(mut with) = properties::with_of(stmt).and_then(Option::take) {
+        let references = TableReferences::in_statement(stmt, scope.schema)?;
+        marker.with(&mut with, references, scope)?;
         if let Some(place) = properties::with_of(stmt) {
             *place = Some(with);
         }
@@ -51,11 +47,8 @@ struct Marker {
 impl Visitor for Marker {
     fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
         if let Some(mut with) = query.with.take() {
-            self.with(
-                &mut with,
-                TableReferences::within(query, outer.schema)?,
-                outer,
-            )?;
+            let references = TableReferences::within(query, outer.schema)?;
+            self.with(&mut with, references, outer)?;
             query.with = Some(with);
         }
         Ok(())
@@ -69,8 +62,7 @@ impl Marker {
         mut references: TableReferences,
         outer: &Scope<'_>,
     ) -> Result {
-        let mut scope = Scope::within(outer);
-        scope.define(with);
+        let scope = Scope::for_with(Some(with), outer);
         for table in &mut with.ctes {
             references.add(&mut table.select, outer.schema)?;
         }
@@ -117,11 +109,7 @@ fn rows_of(table: &Name) -> Select {
 }
 
 fn column(name: String) -> IndexedColumn {
-    IndexedColumn {
-        col_name: Name::exact(name),
-        collation_name: None,
-        order: None,
-    }
+    build::listed(Name::exact(name))
 }
 
 /// A subroutine that fills a marked table. A correlated table has none, and SQLite too computes it for each reference.

@@ -25,11 +25,11 @@ use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::temporary::{self};
 use ferrolite_sql_schema::foreign_keys::parent_affinity::{PREFIX, is_internal};
 use ferrolite_sql_syntax::ast::properties;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use ferrolite_sql_syntax::expansion;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::Trigger;
-use limbo_core::{LimboError, MAIN_DB_ID, Statement, TEMP_DB_ID};
+use limbo_core::{MAIN_DB_ID, Statement, TEMP_DB_ID};
 use turso_parser::ast::{
     Expr, Name, Operator, QualifiedName, ResolveType, Stmt, TriggerCmd, TriggerEvent, TriggerTime,
 };
@@ -178,12 +178,10 @@ impl<'a> Carriers<'a> {
         let mut permanent = permanent.filter(|_| database == MAIN_DB_ID);
         let temporary = temporary.iter();
         let mut temporary = temporary.flat_map(|it| it.get_triggers_for_table(MAIN, table));
-        let (trigger, is_temporary) = match permanent.find(|it| is_deletion(it)) {
-            Some(trigger) => (trigger, false),
-            None => match temporary.find(|it| is_deletion(it)) {
-                Some(trigger) => (trigger, true),
-                None => return Ok(None),
-            },
+        let permanent = permanent.find(|it| is_deletion(it));
+        let is_temporary = permanent.is_none();
+        let Some(trigger) = permanent.or_else(|| temporary.find(|it| is_deletion(it))) else {
+            return Ok(None);
         };
         let known = match database {
             MAIN_DB_ID => main.get_btree_table(MAIN, table),
@@ -191,10 +189,10 @@ impl<'a> Carriers<'a> {
         };
         let is_hidden = is_temporary && database == MAIN_DB_ID && self.client.temporary.has(table);
         if is_hidden || known.is_none_or(|known| known.get_column(ROWID).is_some()) {
-            return Err(LimboError::ParseError(format!(
+            return refuse(format!(
                 "REPLACE cannot fire the DELETE triggers of {table}, because the table has a column named {ROWID} or \
                  is hidden by a temporary table; turn PRAGMA recursive_triggers off"
-            )));
+            ));
         }
         let update = self.update(id, None)?;
         let wanted = name(DELETION, trigger);
@@ -308,8 +306,5 @@ fn find(
         }
     }
     // Temporary triggers have no carriers during DROP TABLE.
-    Err(LimboError::ParseError(
-        "a trigger cannot fire itself in this statement; turn PRAGMA recursive_triggers off"
-            .to_owned(),
-    ))
+    refuse("a trigger cannot fire itself in this statement; turn PRAGMA recursive_triggers off")
 }

@@ -103,13 +103,7 @@ pub(super) struct Firing {
 impl Firing {
     /// Returns the trigger, or `None` if the engine has omitted the call because it would be recursive.
     pub(super) fn trigger(self, program: &PreparedProgram) -> Option<&Trigger> {
-        match at(program, self.end - 1)? {
-            Insn::Program {
-                program: Subprogram::PreparedProgram(called),
-                ..
-            } => called.trigger.as_deref(),
-            _ => None,
-        }
+        super::called_trigger(at(program, self.end - 1)?)
     }
 }
 

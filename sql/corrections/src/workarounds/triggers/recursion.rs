@@ -14,13 +14,14 @@
 
 use std::num::NonZero;
 
-use ferrolite_sql_bytecode::instructions::halt;
+use ferrolite_sql_bytecode::instructions::{halt, integer};
 use ferrolite_sql_bytecode::programs::target;
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::verifier::stages::{self, Stage};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram};
 use ferrolite_sql_runtime::budget::Exceeded;
 use ferrolite_sql_runtime::error::code;
+use ferrolite_sql_syntax::ast::patterns;
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{ResolveType, Stmt, TriggerCmd, TriggerEvent};
 
@@ -42,14 +43,9 @@ pub struct Recursion {
 
 impl Recursion {
     pub(crate) fn of(stmt: &Stmt) -> Self {
-        let (on_conflict, inserts) = match stmt {
-            Stmt::Insert { or_conflict, .. } => (*or_conflict, true),
-            Stmt::Update(update) => (update.or_conflict, false),
-            _ => (None, false),
-        };
         Self {
-            on_conflict,
-            inserts,
+            on_conflict: patterns::or_conflict(stmt),
+            inserts: matches!(stmt, Stmt::Insert { .. }),
         }
     }
 
@@ -149,10 +145,7 @@ pub(super) fn limit_depth(editor: &mut Editor<'_>, call: &Call) -> usize {
         });
         editor.at_start([receive].into_iter().chain(descend));
     } else {
-        editor.at_start([Insn::Integer {
-            value: MAX_DEPTH,
-            dest: levels,
-        }]);
+        editor.at_start([integer(MAX_DEPTH, levels)]);
     }
     let check = |editor: &Editor<'_>| {
         let test = Insn::IfPos {

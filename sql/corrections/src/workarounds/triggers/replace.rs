@@ -15,8 +15,7 @@ use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use ferrolite_sql_bytecode::instructions::{halt, numbered};
-use ferrolite_sql_bytecode::instructions::{index_of, table_of};
+use ferrolite_sql_bytecode::instructions::{halt, index_of, integer, numbered, table_of};
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::{address, at, goto, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram};
@@ -389,10 +388,7 @@ fn recheck_keys(editor: &mut Editor<'_>, deletion: &Deletion<'_>) -> Result {
         };
         // The row may have no entry in a partial index.
         let has_entry = editor.register();
-        let flag = |value| Insn::Integer {
-            value,
-            dest: has_entry,
-        };
+        let flag = |value| integer(value, has_entry);
         editor.set(address, flag(1));
         let mut block = vec![flag(0)];
         if index.unique {

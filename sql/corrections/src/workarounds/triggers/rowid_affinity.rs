@@ -10,13 +10,11 @@
 
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_syntax::ast::scope::{Scope, affinity};
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Literal};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use turso_parser::ast::{Expr, Literal, Stmt};
 
-pub(crate) struct RowidAffinity;
-
-impl Visitor for RowidAffinity {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::all_exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         match expr {
             Expr::Binary(left, operator, right) if operator.is_comparison() => {
                 convert(left, [&**right], scope);
@@ -50,8 +48,7 @@ impl Visitor for RowidAffinity {
             }
             _ => {}
         }
-        Ok(Descend::Yes)
-    }
+    })
 }
 
 /// Gives `operand` its affinity if it is such a rowid, and one of the values that it is compared with may be text.
@@ -66,10 +63,8 @@ fn cast(operand: &mut Expr) {
 }
 
 fn is_row_rowid(expr: &Expr, scope: &Scope<'_>) -> bool {
-    scope.column(expr).is_some_and(|column| {
-        let is = |name: &str| column.source.name.eq_ignore_ascii_case(name);
-        (is("new") || is("old")) && column.is_rowid()
-    })
+    let column = scope.column(expr);
+    column.is_some_and(|it| it.source.is_new_or_old() && it.is_rowid())
 }
 
 fn needs_no_affinity(expr: &Expr, scope: &Scope<'_>) -> bool {

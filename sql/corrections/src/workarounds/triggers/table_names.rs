@@ -9,30 +9,23 @@
 //! table therefore gets another alias. The target of an UPDATE or DELETE cannot have one, so its columns lose their
 //! qualifier where that keeps their meaning.
 
+use ferrolite_sql_syntax::ast::from_clause::{self, update_from};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::ast::{patterns, properties};
 use turso_parser::ast::{
-    As, Expr, FromClause, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt, Update,
+    As, Expr, FromClause, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt,
 };
 
 pub(crate) fn rewrite(stmt: &mut Stmt, rows: &Scope<'_>) -> Result {
-    let target = match stmt {
-        Stmt::Insert { tbl_name, .. }
-        | Stmt::Update(Update { tbl_name, .. })
-        | Stmt::Delete { tbl_name, .. } => alias(&tbl_name.name),
-        _ => None,
-    };
+    let target = patterns::target(stmt).and_then(|it| alias(&it.name));
     let mut names = TableNames {
         rows,
         target,
         renamed: Vec::new(),
     };
     visit::statement(stmt, rows, &mut names)?;
-    if let Stmt::Update(Update {
-        from: Some(from), ..
-    }) = stmt
-    {
+    if let Some(from) = update_from(stmt) {
         rename_tables(from);
     }
     Ok(())
@@ -71,11 +64,9 @@ impl Visitor for TableNames<'_> {
 
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
         let mut renamed = Vec::new();
-        for from in from_clause::froms(select) {
-            from_clause::tables(from, &mut |table| {
-                renamed.extend(properties::called(table).and_then(alias))
-            });
-        }
+        from_clause::each_table(select, |table| {
+            renamed.extend(properties::called(table).and_then(alias))
+        });
         self.renamed.push(renamed);
         Ok(())
     }

@@ -16,14 +16,12 @@ use ferrolite_sql_syntax::ast::triggers::condition;
 use ferrolite_sql_syntax::ast::visit::{self, Result};
 use turso_parser::ast::Stmt;
 
-use crate::compat::expand_views::QualifyTables;
+use crate::compat::expand_views::qualifying;
 
 /// `temporary` has the session's schemas if the trigger is temporary.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, temporary: Option<&Schemas>) -> Result {
-    let mut qualify = QualifyTables {
-        is_taken: |name: &str| temporary.is_none_or(|schemas| is_hidden(schemas, name)),
-        main_only: temporary.is_none(),
-    };
+    let is_taken = |name: &str| temporary.is_none_or(|schemas| is_hidden(schemas, name));
+    let mut qualify = qualifying(is_taken, temporary.is_none());
     condition(stmt).map_or(Ok(()), |it| visit::expr(it, scope, &mut qualify))
 }
 

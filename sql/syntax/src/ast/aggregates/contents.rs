@@ -43,6 +43,16 @@ pub fn is_subquery(expr: &Expr) -> bool {
     )
 }
 
+/// Returns the query of a scalar subquery, of EXISTS or of IN.
+pub fn subquery(expr: &mut Expr) -> Option<&mut Select> {
+    match expr {
+        Expr::Subquery(query) | Expr::Exists(query) | Expr::InSelect { rhs: query, .. } => {
+            Some(query)
+        }
+        _ => None,
+    }
+}
+
 /// The constructs of a whole statement that determine which rules on aggregates and windows apply.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Usage {

@@ -3,12 +3,12 @@
 //! An aggregate belongs to the innermost query whose columns it refers to, in its arguments, ORDER BY or FILTER. If it
 //! refers to no column, it belongs to the query that contains it.
 
-use limbo_core::LimboError;
-use turso_parser::ast::{Expr, OneSelect, ResultColumn, Select, SelectTable};
+use turso_parser::ast::{Expr, OneSelect, Select};
 
 use super::contents::{Clause, is_aggregate};
+use crate::ast::scope::lookup::explicit_alias;
 use crate::ast::scope::{Scope, Source};
-use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::visit::{self, Descend, Result, Visitor, refuse};
 use crate::ast::{from_clause, patterns};
 
 /// The names that one query declares.
@@ -50,18 +50,10 @@ impl<'q> Query<'q> {
         let OneSelect::Select { columns, from, .. } = one else {
             return None;
         };
-        let mut scope = Scope::within(outer);
-        if let Some(from) = from {
-            scope.add_from(from);
-        }
-        let aliases = columns.iter().filter_map(|column| match column {
-            ResultColumn::Expr(_, Some(alias)) if alias.is_explicit() => {
-                Some(alias.name().as_str().to_owned())
-            }
-            _ => None,
-        });
+        let scope = Scope::for_from(from.as_ref(), outer);
+        let aliases = columns.iter().filter_map(explicit_alias);
         Some(Self {
-            aliases: aliases.collect(),
+            aliases: aliases.map(|(alias, _)| alias.to_owned()).collect(),
             ..Self::of_tables(scope)?
         })
     }
@@ -120,10 +112,10 @@ impl<'q> Query<'q> {
         visit::expr(expr, at.scope, &mut names)?;
         Ok(match at.is_in_subquery {
             true if names.own && !names.inner && names.reads_inner_cte => {
-                return Err(LimboError::ParseError(
+                return refuse(
                     "an aggregate of an enclosing query cannot read a WITH of the subquery that contains it; move the \
-                     WITH to the enclosing query".to_owned(),
-                ));
+                     WITH to the enclosing query",
+                );
             }
             true if names.own && !names.inner => Role::Aggregate,
             true => Role::Other,
@@ -198,15 +190,10 @@ impl Visitor for Names<'_> {
     }
 
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for from in from_clause::froms(select) {
-            from_clause::tables(from, &mut |table| {
-                if let SelectTable::Table(name, ..) = table {
-                    let cte =
-                        |scope: &Scope<'_>| scope.cte(name).map(|(cte, _)| std::ptr::from_ref(cte));
-                    self.reads_inner_cte |= cte(self.at.scope) != cte(&self.query.scope);
-                }
-            });
-        }
+        from_clause::each_name(select, |name| {
+            let cte = |scope: &Scope<'_>| scope.cte(name).map(|(cte, _)| std::ptr::from_ref(cte));
+            self.reads_inner_cte |= cte(self.at.scope) != cte(&self.query.scope);
+        });
         Ok(())
     }
 }

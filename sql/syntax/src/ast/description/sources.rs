@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use limbo_core::schema::Table;
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Literal, QualifiedName, SelectTable,
+    Expr, FromClause, JoinConstraint, JoinOperator, Name, QualifiedName, SelectTable,
 };
 
 use super::{Column, Level};
 use crate::ast::naming::{self, Naming};
+use crate::ast::patterns::{self, is_one_of};
 use crate::ast::scope::{Origin, is_rowid};
-use crate::ast::{properties, tables};
+use crate::ast::{equivalence, properties, tables};
 
 /// The name of a rowid in a parenthesized join.
 const JOINED_ROWID: &str = "_ROWID_";
@@ -47,10 +48,6 @@ pub(super) struct Member {
     is_omitted: bool,
     /// It is the rowid of its table, which no `*` returns.
     is_rowid: bool,
-}
-
-fn contains(names: &[String], name: &str) -> bool {
-    names.iter().any(|it| it.eq_ignore_ascii_case(name))
 }
 
 fn column_of(table: &Arc<Table>, position: Option<usize>) -> Column {
@@ -180,16 +177,16 @@ impl<'a> Level<'a> {
         for join in &from.joins {
             let mut source = self.source(&join.table)?;
             source.operator = join.operator;
-            source.merged = match (&join.constraint, join.operator) {
-                (Some(JoinConstraint::Using(names)), _) => {
+            source.merged = match &join.constraint {
+                Some(JoinConstraint::Using(names)) => {
                     names.iter().map(|it| it.as_str().to_owned()).collect()
                 }
-                (_, JoinOperator::TypedJoin(Some(kind))) if kind.contains(JoinType::NATURAL) => {
+                _ if properties::is_natural(join.operator) => {
                     let left = sources.iter().flat_map(Source::members);
                     let left: Vec<_> = left.map(|it| it.column.name).collect();
                     let right = source.members().into_iter().filter(|it| !it.is_rowid);
                     let names = right.map(|it| it.column.name);
-                    names.filter(|name| contains(&left, name)).collect()
+                    names.filter(|name| is_one_of(name, &left)).collect()
                 }
                 _ => Vec::new(),
             };
@@ -235,13 +232,13 @@ impl<'a> Level<'a> {
                         name: name.clone(),
                         origin: self.find(None, name).flatten().and_then(|it| it.origin),
                     },
-                    is_omitted: contains(&merged, name),
+                    is_omitted: is_one_of(name, &merged),
                     is_rowid: false,
                 });
                 merged.push(name.clone());
             }
             for mut member in source.members() {
-                member.is_omitted |= contains(&merged, &member.column.name);
+                member.is_omitted |= is_one_of(&member.column.name, &merged);
                 members.push(member);
             }
             if let (Columns::Table(_), Some(rowid)) = (&source.columns, source.rowid(None)) {
@@ -276,10 +273,10 @@ impl<'a> Level<'a> {
             let later = self.sources.get(position + 1..).unwrap_or_default();
             let has_right_join = later.iter().any(|it| properties::is_right(it.operator));
             for mut column in source.visible() {
-                if contains(&source.merged, &column.name) {
+                if is_one_of(&column.name, &source.merged) {
                     continue;
                 }
-                if has_right_join && later.iter().any(|it| contains(&it.merged, &column.name)) {
+                if has_right_join && later.iter().any(|it| is_one_of(&column.name, &it.merged)) {
                     let merged = self.find(None, &column.name).flatten();
                     column.origin = merged.and_then(|it| it.origin);
                 }
@@ -290,14 +287,9 @@ impl<'a> Level<'a> {
 
     /// Returns the column that an expression names. A column that a FULL JOIN merges is an expression instead.
     pub(super) fn resolve(&self, expr: &Expr) -> Option<Column> {
-        let (table, name) = match expr {
-            Expr::Id(name) | Expr::Name(name) => (None, name.as_str()),
-            Expr::Qualified(table, name) | Expr::DoublyQualified(_, table, name) => {
-                (Some(table.as_str()), name.as_str())
-            }
-            Expr::Literal(Literal::True) => (None, "true"),
-            Expr::Literal(Literal::False) => (None, "false"),
-            _ => return None,
+        let (table, name) = match equivalence::column(expr) {
+            Some((table, name)) => (table.map(Name::as_str), name.as_str()),
+            None => (None, patterns::boolean_word(expr)?),
         };
         let levels = std::iter::successors(Some(self), |level| level.reader.or(level.outer));
         let mut numbered = levels.clone().enumerate();
@@ -316,7 +308,7 @@ impl<'a> Level<'a> {
             let Some(column) = source.find(table, name) else {
                 continue;
             };
-            let is_full = matches!(source.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::LEFT));
+            let is_full = properties::is_left(source.operator);
             if found.is_none() {
                 found = Some(Some(column));
             } else if properties::is_right(source.operator) {

@@ -25,7 +25,7 @@ pub enum Reference<'s, A> {
 }
 
 /// Returns the alias that the client has given a result column, and the column's expression.
-pub(super) fn explicit_alias(column: &ResultColumn) -> Option<(&str, &Expr)> {
+pub(crate) fn explicit_alias(column: &ResultColumn) -> Option<(&str, &Expr)> {
     match column {
         ResultColumn::Expr(expr, Some(alias)) if alias.is_explicit() => {
             Some((alias.name().as_str(), expr))

@@ -12,6 +12,7 @@ use turso_parser::ast::Name;
 use super::affinity::ValueType;
 use super::is_rowid;
 use crate::ast::json::Subtype;
+use crate::ast::patterns::is_one_of;
 use crate::ast::tables::begins_with;
 use crate::ast::{naming, tables};
 
@@ -124,9 +125,7 @@ pub struct ResolvedColumn<'s> {
 
 impl Source {
     pub fn is_new_or_old(&self) -> bool {
-        ["new", "old"]
-            .iter()
-            .any(|name| self.name.eq_ignore_ascii_case(name))
+        is_one_of(&self.name, &["new", "old"])
     }
 
     pub(super) fn new(name: &str, columns: Columns) -> Self {

@@ -10,7 +10,7 @@ use turso_parser::ast::{
 
 use super::{Descend, Result, Visitor};
 use crate::ast::scope::{self, Bindings, Scope};
-use crate::ast::work_limit;
+use crate::ast::{properties, work_limit};
 
 /// The methods of a [`Visitor`], whose constants keep it from being a trait object.
 trait Callbacks {
@@ -43,34 +43,96 @@ impl<V: Visitor> Callbacks for V {
     }
 }
 
-/// The constants of a [`Visitor`].
-struct Needs {
+/// What a traversal puts into its scopes, and where it goes. A [`Visitor`] declares that with its constants.
+#[derive(Clone, Copy)]
+pub struct Mode {
     names: bool,
     changes_columns: bool,
     defined: bool,
     cte_names: bool,
     cte_copies: bool,
     aliases_in_on: bool,
+    subqueries: bool,
 }
 
-pub(super) struct Walk<'v> {
+impl Mode {
+    /// Adds nothing to the scopes, which is fastest.
+    pub const SYNTAX: Self = Self {
+        names: false,
+        changes_columns: false,
+        defined: false,
+        cte_names: false,
+        cte_copies: false,
+        aliases_in_on: false,
+        subqueries: true,
+    };
+    /// Like [`SYNTAX`](Self::SYNTAX), and does not enter the subqueries of expressions.
+    pub const SHALLOW: Self = Self {
+        subqueries: false,
+        ..Self::SYNTAX
+    };
+    /// Adds the common table expressions, with their columns.
+    pub const CTES: Self = Self {
+        defined: true,
+        ..Self::SYNTAX
+    };
+    /// Adds all that is needed to resolve column names.
+    pub const NAMES: Self = Self {
+        names: true,
+        ..Self::CTES
+    };
+    /// Like [`NAMES`](Self::NAMES), with the aliases of the result in scope in ON.
+    pub const NAMES_IN_ON: Self = Self {
+        aliases_in_on: true,
+        ..Self::NAMES
+    };
+}
+
+pub struct Walk<'v> {
     visitor: &'v mut dyn Callbacks,
-    needs: Needs,
+    mode: Mode,
 }
 
 impl<'v> Walk<'v> {
     pub(super) fn new<V: Visitor>(visitor: &'v mut V) -> Self {
-        Self {
-            visitor,
-            needs: Needs {
-                names: V::NEEDS_NAMES,
-                changes_columns: V::CHANGES_COLUMNS,
-                defined: V::NEEDS_DEFINED,
-                cte_names: V::NEEDS_CTE_NAMES,
-                cte_copies: V::NEEDS_CTE_COPIES,
-                aliases_in_on: V::ALIASES_IN_ON,
-            },
-        }
+        let mode = Mode {
+            names: V::NEEDS_NAMES,
+            changes_columns: V::CHANGES_COLUMNS,
+            defined: V::NEEDS_DEFINED,
+            cte_names: V::NEEDS_CTE_NAMES,
+            cte_copies: V::NEEDS_CTE_COPIES,
+            aliases_in_on: V::ALIASES_IN_ON,
+            subqueries: true,
+        };
+        Self { visitor, mode }
+    }
+
+    /// Ignores the constants of the visitor.
+    pub(super) fn with(visitor: &'v mut impl Visitor, mode: Mode) -> Self {
+        Self { visitor, mode }
+    }
+}
+
+/// Where a traversal can start.
+pub trait Node {
+    fn walk(&mut self, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result;
+}
+
+impl Node for Stmt {
+    fn walk(&mut self, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
+        statement(self, scope, walk)
+    }
+}
+
+impl Node for Select {
+    fn walk(&mut self, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
+        select(self, scope, walk)
+    }
+}
+
+impl Node for Expr {
+    fn walk(&mut self, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
+        expr(self, scope, walk)
     }
 }
 
@@ -86,7 +148,7 @@ pub(super) fn statement(stmt: &mut Stmt, scope: &Scope<'_>, walk: &mut Walk<'_>)
         } => {
             let outside = definitions(with.as_mut(), Scope::within(scope), walk)?;
             let mut target = Scope::within(&outside);
-            if walk.needs.names {
+            if walk.mode.names {
                 target.add_target(tbl_name);
             }
             if let InsertBody::Select(query, upsert) = body {
@@ -106,7 +168,7 @@ pub(super) fn statement(stmt: &mut Stmt, scope: &Scope<'_>, walk: &mut Walk<'_>)
         }) => {
             let outside = definitions(with.as_mut(), Scope::within(scope), walk)?;
             let mut target = Scope::within(&outside);
-            if walk.needs.names {
+            if walk.mode.names {
                 target.add_target(tbl_name);
             }
             changes(
@@ -127,7 +189,7 @@ pub(super) fn statement(stmt: &mut Stmt, scope: &Scope<'_>, walk: &mut Walk<'_>)
         } => {
             let outside = definitions(with.as_mut(), Scope::within(scope), walk)?;
             let mut target = Scope::within(&outside);
-            if walk.needs.names {
+            if walk.mode.names {
                 target.add_target(tbl_name);
             }
             each(where_clause.as_deref_mut(), &target, walk)?;
@@ -225,16 +287,11 @@ pub(super) fn select(query: &mut Select, outer: &Scope<'_>, walk: &mut Walk<'_>)
         }
         // ORDER BY names result columns, here those of the first arm.
         let mut results = Scope::within(&scope);
-        if walk.needs.names
-            && !order_by.is_empty()
-            && let OneSelect::Select { columns, from, .. } = &body.select
-        {
-            if let Some(from) = from {
-                results.add_from(from);
+        if walk.mode.names && !order_by.is_empty() {
+            if let OneSelect::Select { columns, from, .. } = &body.select {
+                from.iter().for_each(|from| results.add_from(from));
+                results.add_aliases(columns);
             }
-            results.add_aliases(columns);
-        }
-        if walk.needs.names && !order_by.is_empty() {
             // It may also name a column of a later arm.
             results.add_unknown("");
         }
@@ -258,17 +315,17 @@ fn definitions<'a>(
     walk: &mut Walk<'_>,
 ) -> Result<Scope<'a>> {
     if let Some(with) = with {
-        if walk.needs.defined {
+        if walk.mode.defined {
             scope.define(with);
-        } else if walk.needs.cte_copies {
+        } else if walk.mode.cte_copies {
             scope.declare_copies(with);
-        } else if walk.needs.cte_names {
+        } else if walk.mode.cte_names {
             scope.declare(with);
         }
         for table in &mut with.ctes {
             select(&mut table.select, &scope, walk)?;
         }
-        if walk.needs.changes_columns {
+        if walk.mode.changes_columns {
             scope.ctes = Bindings::default();
             scope.define(with);
         }
@@ -300,18 +357,18 @@ fn one_select(
             let mut scope = Scope::within(outer);
             if let Some(from) = from {
                 tables(from, outer, walk)?;
-                if walk.needs.names {
+                if walk.mode.names {
                     scope.add_from(from);
                 }
-                if !walk.needs.aliases_in_on {
+                if !walk.mode.aliases_in_on {
                     conditions(from, &scope, walk)?;
                 }
             }
             results(columns, &scope, walk)?;
-            if walk.needs.names {
+            if walk.mode.names {
                 scope.add_aliases(columns);
             }
-            if let Some(from) = from.as_mut().filter(|_| walk.needs.aliases_in_on) {
+            if let Some(from) = from.as_mut().filter(|_| walk.mode.aliases_in_on) {
                 conditions(from, &scope, walk)?;
             }
             if let Some(condition) = where_clause {
@@ -352,12 +409,7 @@ fn tables(from: &mut FromClause, outer: &Scope<'_>, walk: &mut Walk<'_>) -> Resu
 /// other tables.
 fn conditions(from: &mut FromClause, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
     let table = |table: &mut SelectTable, walk: &mut Walk<'_>| match table {
-        SelectTable::TableCall(_, arguments, _) => {
-            for argument in arguments {
-                expr(argument, scope, walk)?;
-            }
-            Ok(())
-        }
+        SelectTable::TableCall(_, arguments, _) => all(arguments, scope, walk),
         SelectTable::Sub(inner, _) => conditions(inner, scope, walk),
         SelectTable::Table(..) | SelectTable::Select { .. } => Ok(()),
     };
@@ -365,7 +417,7 @@ fn conditions(from: &mut FromClause, scope: &Scope<'_>, walk: &mut Walk<'_>) -> 
     for join in &mut from.joins {
         table(&mut join.table, walk)?;
         if let Some(JoinConstraint::On(condition)) = &mut join.constraint {
-            if walk.needs.aliases_in_on {
+            if walk.mode.aliases_in_on {
                 walk.visitor.filter(condition, scope)?;
             }
             expr(condition, scope, walk)?;
@@ -384,7 +436,7 @@ fn changes(
     let mut scope = Scope::within(target);
     if let Some(from) = from {
         tables(from, target, walk)?;
-        if walk.needs.names {
+        if walk.mode.names {
             scope.add_from(from);
         }
         conditions(from, &scope, walk)?;
@@ -417,12 +469,7 @@ fn upserts(mut upsert: Option<&mut Upsert>, target: &Scope<'_>, walk: &mut Walk<
 }
 
 fn results(columns: &mut [ResultColumn], scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
-    for column in columns {
-        if let ResultColumn::Expr(shown, _) = column {
-            expr(shown, scope, walk)?;
-        }
-    }
-    Ok(())
+    each(properties::shown(columns), scope, walk)
 }
 
 fn sorted(terms: &mut [SortedColumn], scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
@@ -441,12 +488,12 @@ fn each<'e>(
         .try_for_each(|each| expr(each, scope, walk))
 }
 
+fn all(list: &mut [Box<Expr>], scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
+    each(list.iter_mut().map(|one| &mut **one), scope, walk)
+}
+
 pub(super) fn window(window: &mut Window, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
-    each(
-        window.partition_by.iter_mut().map(|part| &mut **part),
-        scope,
-        walk,
-    )?;
+    all(&mut window.partition_by, scope, walk)?;
     sorted(&mut window.order_by, scope, walk)?;
     let Some(frame) = &mut window.frame_clause else {
         return Ok(());
@@ -486,9 +533,6 @@ pub(super) fn expr(whole: &mut Expr, scope: &Scope<'_>, walk: &mut Walk<'_>) -> 
 }
 
 fn parts(whole: &mut Expr, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
-    let all = |list: &mut [Box<Expr>], walk: &mut Walk<'_>| {
-        each(list.iter_mut().map(|one| &mut **one), scope, walk)
-    };
     match whole {
         Expr::Between {
             lhs, start, end, ..
@@ -511,6 +555,8 @@ fn parts(whole: &mut Expr, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
         | Expr::NotNull(one)
         | Expr::Unary(_, one)
         | Expr::FieldAccess { base: one, .. } => expr(one, scope, walk),
+        Expr::Exists(_) | Expr::Subquery(_) if !walk.mode.subqueries => Ok(()),
+        Expr::InSelect { lhs, .. } if !walk.mode.subqueries => expr(lhs, scope, walk),
         Expr::Exists(query) | Expr::Subquery(query) => select(query, scope, walk),
         Expr::FunctionCall {
             args,
@@ -519,7 +565,7 @@ fn parts(whole: &mut Expr, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
             filter_over,
             ..
         } => {
-            all(args, walk)?;
+            all(args, scope, walk)?;
             sorted(order_by, scope, walk)?;
             sorted(within_group, scope, walk)?;
             tail(filter_over, scope, walk)
@@ -527,7 +573,7 @@ fn parts(whole: &mut Expr, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
         Expr::FunctionCallStar { filter_over, .. } => tail(filter_over, scope, walk),
         Expr::InList { lhs, rhs, .. } => {
             expr(lhs, scope, walk)?;
-            all(rhs, walk)
+            all(rhs, scope, walk)
         }
         Expr::InSelect { lhs, rhs, .. } => {
             expr(lhs, scope, walk)?;
@@ -535,7 +581,7 @@ fn parts(whole: &mut Expr, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
         }
         Expr::InTable { lhs, args, .. } => {
             expr(lhs, scope, walk)?;
-            all(args, walk)
+            all(args, scope, walk)
         }
         Expr::Like {
             lhs, rhs, escape, ..
@@ -543,8 +589,8 @@ fn parts(whole: &mut Expr, scope: &Scope<'_>, walk: &mut Walk<'_>) -> Result {
             each([&mut **lhs, rhs], scope, walk)?;
             each(escape.as_deref_mut(), scope, walk)
         }
-        Expr::Parenthesized(list) | Expr::MergedColumn(list) => all(list, walk),
-        Expr::Array { elements } => all(elements, walk),
+        Expr::Parenthesized(list) | Expr::MergedColumn(list) => all(list, scope, walk),
+        Expr::Array { elements } => all(elements, scope, walk),
         Expr::Subscript { base, index } => each([&mut **base, index], scope, walk),
         Expr::Raise(_, message) => each(message.as_deref_mut(), scope, walk),
         Expr::Column { .. }

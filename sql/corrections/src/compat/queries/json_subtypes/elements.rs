@@ -11,12 +11,12 @@
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::flattening::{Flattening, Treatment};
 use ferrolite_sql_syntax::ast::json::Subtype;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::tables::begins_index;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::{from_clause, properties};
 use ferrolite_sql_syntax::edits::result_columns::show_each;
-use ferrolite_sql_syntax::edits::split;
+use ferrolite_sql_syntax::edits::{build, split};
 use turso_parser::ast::{
     As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, SortedColumn, Stmt, Update,
 };
@@ -56,15 +56,12 @@ impl Visitor for Elements {
 impl Elements {
     /// Treats SET, FROM and WHERE as a query.
     fn update(&mut self, update: &mut Update, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        update.with.iter().for_each(|with| scope.define(with));
+        let mut scope = Scope::for_with(update.with.as_ref(), outer);
         scope.add_target(&update.tbl_name);
         let values = update.sets.iter_mut();
         let values = values.map(|it| ResultColumn::Expr(std::mem::take(&mut it.expr), None));
-        let mut arm = properties::plain(values.collect(), update.from.take());
-        if let OneSelect::Select { where_clause, .. } = &mut arm {
-            *where_clause = update.where_clause.take();
-        }
+        let (from, condition) = (update.from.take(), update.where_clause.take());
+        let mut arm = build::filtered(values.collect(), from, condition);
         let decided = self.flattening.update(&mut arm, &scope);
         let done = decided.and_then(|it| self.arm(&mut arm, &mut [], &it, &scope));
         if let OneSelect::Select {
@@ -108,10 +105,7 @@ impl Elements {
         if !added.is_empty() {
             self.expand_stars(arm, around);
         }
-        let OneSelect::Select {
-            from: Some(from), ..
-        } = arm
-        else {
+        let Some((_, from, _)) = from_clause::of_arm(arm) else {
             return Ok(());
         };
         for column in added {
@@ -143,11 +137,7 @@ impl Elements {
     }
 
     fn expand_stars(&mut self, arm: &mut OneSelect, around: &Scope<'_>) {
-        if let OneSelect::Select {
-            columns,
-            from: Some(from),
-            ..
-        } = arm
+        if let Some((columns, from, _)) = from_clause::of_arm(arm)
             && contents::has_star(columns)
         {
             for (table, _) in properties::tables(from) {
@@ -155,8 +145,7 @@ impl Elements {
                     alias.get_or_insert_with(|| As::As(new_name(&mut self.names)));
                 }
             }
-            let mut scope = Scope::within(around);
-            scope.add_from(from);
+            let scope = Scope::for_from(Some(from), around);
             show_each(columns, &scope);
         }
     }
@@ -168,14 +157,10 @@ fn new_name(names: &mut usize) -> Name {
 }
 
 fn scope_of<'a>(arm: &OneSelect, around: &'a Scope<'a>) -> Scope<'a> {
-    let mut scope = Scope::within(around);
-    if let OneSelect::Select {
-        from: Some(from), ..
-    } = arm
-    {
-        scope.add_from(from);
+    match arm {
+        OneSelect::Select { from, .. } => Scope::for_from(from.as_ref(), around),
+        OneSelect::Values(_) => Scope::within(around),
     }
-    scope
 }
 
 /// Whether a query has a GROUP BY that no index may serve. A value loses its subtype when it is sorted.

@@ -1,13 +1,15 @@
 //! A common table expression that returns `value` of `json_each()` becomes a subquery if SQLite treats it as one, so
 //! that its [subtype](super::elements) can be added.
 
+use ferrolite_sql_syntax::ast::from_clause::{self, update_from};
 use ferrolite_sql_syntax::ast::json::Subtype;
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, Visitor};
+use ferrolite_sql_syntax::edits::build;
 use turso_parser::ast::{
-    As, CommonTableExpr, FromClause, Materialized, Select, SelectTable, Stmt, Update, With,
+    As, CommonTableExpr, FromClause, Materialized, Select, SelectTable, Stmt, With,
 };
 
 use crate::compat::expand_views::name_columns;
@@ -17,10 +19,7 @@ pub(super) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
         let uses = TableReferences::in_statement(stmt, outer.schema)?;
         let remaining = inline(with, uses, outer, &mut |rule, scope| {
             visit::statement(stmt, scope, rule)?;
-            if let Stmt::Update(Update {
-                from: Some(from), ..
-            }) = stmt
-            {
+            if let Some(from) = update_from(stmt) {
                 rule.replace(from, scope);
             }
             Ok(())
@@ -29,13 +28,7 @@ pub(super) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
             *place = remaining;
         }
     }
-    visit::statement(stmt, outer, &mut InlineCtes)
-}
-
-struct InlineCtes;
-
-impl Visitor for InlineCtes {
-    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+    visit::selects(stmt, outer, Mode::NAMES, |query, outer| {
         if let Some(with) = query.with.take() {
             let uses = TableReferences::within(query, outer.schema)?;
             query.with = inline(with, uses, outer, &mut |rule, scope| {
@@ -43,7 +36,7 @@ impl Visitor for InlineCtes {
             })?;
         }
         Ok(())
-    }
+    })
 }
 
 /// Returns the definitions that remain. `uses` are the references outside the WITH, which `in_body` visits.
@@ -53,8 +46,7 @@ fn inline(
     outer: &Scope<'_>,
     in_body: &mut dyn FnMut(&mut Replace, &Scope<'_>) -> Result,
 ) -> Result<Option<With>> {
-    let mut around = Scope::within(outer);
-    around.define(&with);
+    let around = Scope::for_with(Some(&with), outer);
     for cte in &mut with.ctes {
         uses.add(&mut cte.select, outer.schema)?;
     }
@@ -113,11 +105,7 @@ impl Replace {
                     .cte
                     .take_if(|it| (it.tbl_name.as_str()).eq_ignore_ascii_case(name.name.as_str()))
             {
-                *table = SelectTable::Select {
-                    select: cte.select,
-                    alias: alias.take().or(Some(As::As(cte.tbl_name))),
-                    lateral: false,
-                };
+                *table = build::derived(cte.select, alias.take().or(Some(As::As(cte.tbl_name))));
             }
         });
     }
