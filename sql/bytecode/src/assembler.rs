@@ -7,6 +7,7 @@ use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{LimboError, PreparedProgram};
 
+use super::instructions::{if_false, if_true, integer};
 use super::programs::{self, target};
 
 /// The changes to a program, with labels of type `L`.
@@ -40,24 +41,34 @@ pub fn assemble<L: Eq + Hash>(
 }
 
 impl<L: Eq + Hash> Assembler<L> {
-    fn next_address(&self) -> usize {
+    /// Returns the address of the next instruction.
+    pub fn next_address(&self) -> usize {
         self.start + self.appended.len()
     }
 
     /// Labels the next instruction.
-    pub(crate) fn label(&mut self, label: L) {
+    pub fn label(&mut self, label: L) {
         self.labels.insert(label, self.next_address());
     }
 
+    /// Returns the address of a label. One that is not defined lies outside of the program.
+    pub fn address(&self, label: L) -> usize {
+        self.labels.get(&label).copied().unwrap_or(usize::MAX)
+    }
+
     /// Returns a label as the target of a jump.
-    pub(crate) fn to(&self, label: L) -> BranchOffset {
-        let address = self.labels.get(&label);
-        address.map_or(BranchOffset::Placeholder, |address| target(*address))
+    pub fn to(&self, label: L) -> BranchOffset {
+        target(self.address(label))
     }
 
     /// Appends an instruction.
     pub fn push(&mut self, instruction: Insn) {
         self.appended.push(instruction);
+    }
+
+    /// Appends several instructions.
+    pub fn extend(&mut self, instructions: impl IntoIterator<Item = Insn>) {
+        self.appended.extend(instructions);
     }
 
     /// Replaces an instruction of the program.
@@ -77,24 +88,16 @@ impl<L: Eq + Hash> Assembler<L> {
 
     /// Appends the instruction that sets or clears a flag.
     pub(crate) fn set(&mut self, flag: usize, value: bool) {
-        self.push(super::instructions::integer(value.into(), flag));
+        self.push(integer(value.into(), flag));
     }
 
     /// Appends a jump that is taken if a flag is set.
     pub fn jump_if(&mut self, flag: usize, target_pc: BranchOffset) {
-        self.push(Insn::If {
-            reg: flag,
-            target_pc,
-            jump_if_null: false,
-        });
+        self.push(if_true(flag, target_pc));
     }
 
     /// Appends a jump that is taken unless a flag is set.
     pub(crate) fn jump_unless(&mut self, flag: usize, target_pc: BranchOffset) {
-        self.push(Insn::IfNot {
-            reg: flag,
-            target_pc,
-            jump_if_null: true,
-        });
+        self.push(if_false(flag, target_pc));
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use limbo_core::PreparedProgram;
 use limbo_core::schema::{BTreeTable, Index};
 use limbo_core::types::KeyInfo;
+use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::{Insn, SorterOpenData, Subprogram};
 
@@ -93,6 +94,66 @@ pub fn copy(src_reg: usize, dst_reg: usize, count: usize) -> Insn {
         src_reg,
         dst_reg,
         extra_amount: count - 1,
+    }
+}
+
+/// Builds the instruction that stores NULL in a register.
+pub fn set_null(dest: usize) -> Insn {
+    Insn::Null {
+        dest,
+        dest_end: None,
+    }
+}
+
+/// Builds the instruction that reads a column without a default value.
+pub fn read_column(cursor_id: usize, column: usize, dest: usize) -> Insn {
+    Insn::Column {
+        cursor_id,
+        column,
+        dest,
+        default: None,
+    }
+}
+
+/// Builds a jump that is taken if a register is NULL.
+pub fn if_null(reg: usize, target_pc: BranchOffset) -> Insn {
+    Insn::IsNull { reg, target_pc }
+}
+
+/// Builds a jump that is taken if a register is true.
+pub fn if_true(reg: usize, target_pc: BranchOffset) -> Insn {
+    Insn::If {
+        reg,
+        target_pc,
+        jump_if_null: false,
+    }
+}
+
+/// Builds a jump that is taken if a register is false or NULL.
+pub fn if_false(reg: usize, target_pc: BranchOffset) -> Insn {
+    Insn::IfNot {
+        reg,
+        target_pc,
+        jump_if_null: true,
+    }
+}
+
+/// Builds a jump that is taken if a counter is positive, and then decrements it.
+pub fn if_positive(reg: usize, target_pc: BranchOffset) -> Insn {
+    Insn::IfPos {
+        reg,
+        target_pc,
+        decrement_by: 1,
+    }
+}
+
+/// Builds the comparison of two runs of registers, each with one register for each key.
+pub fn compare_keys(start_reg_a: usize, start_reg_b: usize, key_info: Vec<KeyInfo>) -> Insn {
+    Insn::Compare {
+        start_reg_a,
+        start_reg_b,
+        count: key_info.len(),
+        key_info,
     }
 }
 

@@ -21,15 +21,26 @@ pub fn function(
     Ok(Func::External(Arc::new(function)))
 }
 
-/// Returns an instruction that calls [`function`] with `count` arguments from register `first` on.
+/// Returns an instruction that calls [`function`] with the `arguments` in consecutive registers: the first, and their number.
 pub fn call(
     connection: &Arc<Connection>,
     name: &str,
-    (first, count): (usize, usize),
+    arguments: (usize, usize),
     result: usize,
     run: impl Fn(&Arc<Connection>, &[Register]) -> Result<Value> + Send + Sync + 'static,
 ) -> Result<Insn> {
-    let mut call = call_template(connection)?.clone();
+    let template = call_template(connection)?;
+    Ok(call_like(template, function(name, run)?, arguments, result))
+}
+
+/// Returns a copy of a [call](call_template) that calls another function.
+pub fn call_like(
+    template: &Insn,
+    function: Func,
+    (first, count): (usize, usize),
+    result: usize,
+) -> Insn {
+    let mut call = template.clone();
     if let Insn::Function {
         start_reg,
         dest,
@@ -38,9 +49,9 @@ pub fn call(
     } = &mut call
     {
         (*start_reg, *dest, func.arg_count) = (first, result, count);
-        func.func = function(name, run)?;
+        func.func = function;
     }
-    Ok(call)
+    call
 }
 
 #[derive(Clone)]

@@ -5,12 +5,12 @@ use std::ops::Range;
 
 use limbo_core::schema::Index;
 use limbo_core::vdbe::BranchOffset;
-use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{LimboError, PreparedProgram};
 
-use super::instructions::numbered;
-use super::programs::{self, goto, target};
+use super::instructions::{if_null, if_true, index_of, integer, numbered, read_column, set_null};
+use super::programs::{self, target};
+use super::seeks::{advance, first_row};
 
 type Result = std::result::Result<(), LimboError>;
 
@@ -57,9 +57,7 @@ pub fn probes(program: &PreparedProgram) -> impl Iterator<Item = Probe> {
             }
             _ => return None,
         };
-        let (_, CursorType::BTreeIndex(index)) = program.cursor_ref.get(cursor_id)? else {
-            return None;
-        };
+        let index = index_of(program, cursor_id)?;
         let Insn::Rewind {
             cursor_id: scanned,
             pc_if_empty: absent,
@@ -102,8 +100,7 @@ pub fn replace_probes(
             }
             Some(Insn::OpenEphemeral { cursor_id, .. }) => {
                 if let Some(&dest) = known.get(cursor_id) {
-                    let dest_end = None;
-                    programs::insert_before(program, address, [Insn::Null { dest, dest_end }])?;
+                    programs::insert_before(program, address, [set_null(dest)])?;
                 }
             }
             _ => {}
@@ -134,15 +131,9 @@ fn replace_probe(program: &mut PreparedProgram, probe: &Probe, is_complete: usiz
         target(probe.scan)
     };
     let value = programs::allocate(program, 1);
-    let scan_if_null = |reg| Insn::IsNull {
-        reg,
-        target_pc: scan,
-    };
-    let record = |complete: bool| Insn::Integer {
-        value: complete.into(),
-        dest: is_complete,
-    };
-    programs::replace(program, probe.address, goto(program.insns.len()))?;
+    let scan_if_null = |reg| if_null(reg, scan);
+    let record = |complete: bool| integer(complete.into(), is_complete);
+    programs::divert(program, probe.address)?;
     programs::append(program, probe.values.clone().map(scan_if_null));
     let found = Insn::Found {
         cursor_id,
@@ -156,38 +147,21 @@ fn replace_probe(program: &mut PreparedProgram, probe: &Probe, is_complete: usiz
     }
     let lookup = [
         found,
-        Insn::If {
-            reg: is_complete,
-            target_pc: absent,
-            jump_if_null: false,
-        },
+        if_true(is_complete, absent),
         Insn::NotNull {
             reg: is_complete,
             target_pc: scan,
         },
         record(false),
-        Insn::Rewind {
-            cursor_id,
-            pc_if_empty: absent,
-        },
+        first_row(cursor_id, true, absent),
     ];
     programs::append(program, lookup);
-    let next_row = target(program.insns.len());
+    let next_row = program.insns.len();
     for column in 0..probe.values.len() {
-        let read = Insn::Column {
-            cursor_id,
-            column,
-            dest: value,
-            default: None,
-        };
+        let read = read_column(cursor_id, column, value);
         programs::append(program, [read, scan_if_null(value)]);
     }
-    let next = Insn::Next {
-        cursor_id,
-        pc_if_next: next_row,
-        fullscan: false,
-        is_index: false,
-    };
+    let next = advance(cursor_id, false, true, false, next_row);
     let done = Insn::Goto { target_pc: absent };
     programs::append(program, [next, record(true), done]);
     Ok(())

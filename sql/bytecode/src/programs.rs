@@ -102,14 +102,10 @@ pub fn with_program<S: Handle>(
 ) -> Result<S> {
     let mode = statement.get().get_query_mode();
     let program = statement.get().get_program();
-    let (connection, prepared) = (
-        Arc::clone(&program.connection),
-        Arc::clone(program.prepared()),
-    );
-    let (pager, tail) = (
-        Arc::clone(statement.get().get_pager()),
-        statement.get().tail_offset(),
-    );
+    let connection = Arc::clone(&program.connection);
+    let prepared = Arc::clone(program.prepared());
+    let pager = Arc::clone(statement.get().get_pager());
+    let tail = statement.get().tail_offset();
     // The statement has the only other reference, so the program need not be copied.
     drop(statement);
     let baseline = Baseline::of(&prepared);
@@ -122,7 +118,7 @@ pub fn with_program<S: Handle>(
 pub fn run(connection: &Arc<Connection>, instructions: impl IntoIterator<Item = Insn>) -> Result {
     let mut statement = with_program(connection.prepare("VALUES (0)")?, |mut shared| {
         let program = Arc::make_mut(&mut shared);
-        replace(program, 0, goto(program.insns.len()))?;
+        divert(program, 0)?;
         let halt = super::instructions::halt(0, String::new());
         append(program, instructions.into_iter().chain([halt]));
         Ok(shared)
@@ -252,13 +248,18 @@ pub fn replace(program: &mut PreparedProgram, address: usize, new: Insn) -> Resu
     Ok(std::mem::replace(instruction, new))
 }
 
+/// Replaces the instruction at an address with a jump to the next one that is [appended](append), and returns the old one.
+pub fn divert(program: &mut PreparedProgram, address: usize) -> Result<Insn> {
+    replace(program, address, goto(program.insns.len()))
+}
+
 /// Runs instructions before the one at `address`, which is moved after them. They are [appended](append).
 pub fn insert_before(
     program: &mut PreparedProgram,
     address: usize,
     instructions: impl IntoIterator<Item = Insn>,
 ) -> Result {
-    let moved = replace(program, address, goto(program.insns.len()))?;
+    let moved = divert(program, address)?;
     append(program, instructions);
     append(program, [moved, goto(address + 1)]);
     Ok(())
@@ -279,14 +280,8 @@ pub fn reassign_cursor(program: &mut PreparedProgram, cursor: usize, kind: Curso
 
 /// Returns the instructions at a range of addresses, for matching against a pattern.
 pub fn range(program: &PreparedProgram, addresses: Range<usize>) -> Option<Vec<&Insn>> {
-    Some(
-        program
-            .insns
-            .get(addresses)?
-            .iter()
-            .map(|(it, _)| it)
-            .collect(),
-    )
+    let instructions = program.insns.get(addresses)?.iter();
+    Some(instructions.map(|(it, _)| it).collect())
 }
 
 /// Returns the memory that the list of instructions takes, without their operands.

@@ -12,8 +12,7 @@ use limbo_core::vdbe::{BranchOffset, CollationSeq};
 use turso_parser::ast::SortOrder;
 
 use crate::assembler::Assembler;
-use crate::instructions::narrow;
-use crate::instructions::{add_cursor, copy};
+use crate::instructions::{add_cursor, copy, narrow};
 use crate::programs::{allocate, at};
 
 /// The number is the cursor of a queue, or for a removal the address that it replaces. The `bool` selects a sorter.
@@ -98,8 +97,6 @@ impl Queue {
             target_pc: code.to(Label::Push(self.cursor)),
             return_reg: self.return_address,
         };
-        // No program that fits in memory has more registers.
-
         let record = Insn::MakeRecord {
             start_reg: narrow(values),
             count: narrow(self.columns),

@@ -1,5 +1,6 @@
 //! Builders of the instructions that position a cursor at a key, or compare its position with one.
 
+use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::Insn;
 
 use super::programs::target;
@@ -116,6 +117,20 @@ pub fn advance(
             pc_if_prev: target(if_found),
             fullscan,
             is_index,
+        },
+    }
+}
+
+/// Moves a cursor to its first row in the given direction, and jumps if there is none.
+pub fn first_row(cursor_id: usize, is_forward: bool, pc_if_empty: BranchOffset) -> Insn {
+    match is_forward {
+        true => Insn::Rewind {
+            cursor_id,
+            pc_if_empty,
+        },
+        false => Insn::Last {
+            cursor_id,
+            pc_if_empty,
         },
     }
 }

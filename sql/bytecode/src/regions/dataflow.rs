@@ -100,19 +100,13 @@ impl<'a> Dataflow<'a> {
     }
 
     fn providers(&self, slot: usize) -> impl Iterator<Item = usize> {
-        self.slots
-            .get(slot)
-            .into_iter()
-            .flat_map(|it| &it.providers)
-            .copied()
+        let addresses = self.slots.get(slot).map_or(&[][..], |it| &it.providers);
+        addresses.iter().copied()
     }
 
     fn users(&self, slot: usize) -> impl Iterator<Item = usize> {
-        self.slots
-            .get(slot)
-            .into_iter()
-            .flat_map(|it| &it.users)
-            .copied()
+        let addresses = self.slots.get(slot).map_or(&[][..], |it| &it.users);
+        addresses.iter().copied()
     }
 
     fn provided_at(&self, address: usize) -> impl Iterator<Item = usize> {
@@ -241,11 +235,7 @@ impl<'a> Dataflow<'a> {
     ) -> Paths {
         self.searches += 1;
         let mut paths = Paths::default();
-        let mut open = self
-            .graph
-            .nodes
-            .get(read.address)
-            .map_or_else(Vec::new, |it| it.predecessors.clone());
+        let mut open = self.graph.predecessors(read.address).to_vec();
         while let Some(here) = open.pop() {
             let visit = self
                 .visits
@@ -284,14 +274,7 @@ impl<'a> Dataflow<'a> {
             self.providers(**slot)
                 .any(|it| matches!(at(self.program, it), Some(Insn::OpenRead { .. })))
         };
-        let predecessors = |to: usize| {
-            self.graph
-                .nodes
-                .get(to)
-                .into_iter()
-                .flat_map(|it| &it.predecessors)
-                .map(move |from| (*from, to))
-        };
+        let predecessors = |to| self.graph.predecessors(to).iter().map(move |it| (*it, to));
         inputs.iter().filter(is_stored).any(|cursor| {
             let (mut open, mut seen) = (
                 Vec::from_iter(predecessors(completion(self.program, region))),

@@ -14,7 +14,7 @@ use limbo_core::{LimboError, PreparedProgram};
 use super::Region;
 use super::dataflow::Dataflow;
 use super::graph::completion;
-use crate::instructions::{integer, narrow, numbered};
+use crate::instructions::{if_false, integer, narrow, numbered, set_null};
 use crate::operands::expression_output;
 use crate::programs::{self, address, at, goto, len, target};
 
@@ -95,12 +95,8 @@ pub fn edit(program: &mut PreparedProgram) -> Result<(), LimboError> {
             && let Some(reads) = conditional_reads(program, &mut flow, number, region)
         {
             callers.extend(reads.iter().copied());
-            let entries = flow
-                .graph
-                .nodes
-                .get(region.code.start)
-                .map(|it| it.predecessors.len());
-            deferred.push((region, reads, entries != Some(1)));
+            let entries = flow.graph.predecessors(region.code.start).len();
+            deferred.push((region, reads, entries != 1));
         }
     }
     // The start of one region may be a read or the end of another. What is inserted last runs first.
@@ -206,13 +202,9 @@ fn bypass(
         programs::replace(program, before, set)?;
         programs::replace(program, region.code.start, skip)?
     } else {
-        let first = programs::replace(program, region.code.start, goto(len(program)))?;
-        programs::append(
-            program,
-            [Some(set), region.return_register.map(leave), Some(skip)]
-                .into_iter()
-                .flatten(),
-        );
+        let first = programs::divert(program, region.code.start)?;
+        let leave = region.return_register.map(leave);
+        programs::append(program, [set].into_iter().chain(leave).chain([skip]));
         first
     };
     let entry = len(program);
@@ -234,25 +226,15 @@ impl Call {
         region: &Region,
         read: usize,
     ) -> Result<(), LimboError> {
-        let &Self {
-            is_pending,
-            entry,
-            return_reg,
-        } = self;
+        let return_reg = self.return_reg;
         // The program itself passes the `Return` that is added after a region.
-        let clear = region.return_register.is_none().then_some(Insn::Null {
-            dest: return_reg,
-            dest_end: None,
-        });
+        let is_inline = region.return_register.is_none();
+        let clear = is_inline.then_some(set_null(return_reg));
         let after = len(program) + 2 + clear.iter().len();
         let call = [
-            Insn::IfNot {
-                reg: is_pending,
-                target_pc: target(after),
-                jump_if_null: true,
-            },
+            if_false(self.is_pending, target(after)),
             Insn::Gosub {
-                target_pc: target(entry),
+                target_pc: target(self.entry),
                 return_reg,
             },
         ];

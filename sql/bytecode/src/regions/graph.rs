@@ -152,6 +152,10 @@ impl Graph {
         Some(Self { nodes })
     }
 
+    pub(super) fn predecessors(&self, node: usize) -> &[usize] {
+        self.nodes.get(node).map_or(&[], |it| &it.predecessors)
+    }
+
     pub(super) fn place(&self, node: usize) -> Option<Place> {
         self.nodes.get(node)?.place
     }
