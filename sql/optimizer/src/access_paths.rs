@@ -13,6 +13,7 @@ use ferrolite_sql_syntax::ast::properties;
 use turso_parser::ast::{Expr, Literal, OneSelect, SortedColumn};
 
 use super::top_n_sort;
+use crate::ast::clauses;
 
 /// Whether a value is 0, 1, TRUE or FALSE. As in SQLite, an equality with one of them is expected to match many rows.
 pub(crate) fn is_flag(value: &Expr) -> bool {
@@ -27,13 +28,10 @@ pub(crate) fn first_sorted<'q>(
     one: &'q OneSelect,
     order_by: &'q [SortedColumn],
 ) -> Option<&'q Expr> {
-    let OneSelect::Select {
-        columns, group_by, ..
-    } = one
-    else {
+    let OneSelect::Select { columns, .. } = one else {
         return None;
     };
-    let first = match group_by {
+    let first = match clauses::group_by(one) {
         Some(group_by) => group_by.exprs.first()?,
         None => &order_by.first()?.expr,
     };

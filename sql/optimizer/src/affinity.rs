@@ -9,13 +9,15 @@ use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::from_clause;
-use ferrolite_sql_syntax::ast::properties::{self};
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
+use ferrolite_sql_syntax::ast::tables::begins_with;
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use limbo_core::schema::{Index, IndexColumn, Schema, Table};
+use limbo_core::schema::{Index, Schema, Table};
 use turso_parser::ast::{As, Expr, Literal, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
 use super::value_ranges::compares;
+use crate::ast::clauses;
 
 /// How a value compares: its affinity, and whether its collation is BINARY.
 pub(crate) type Kind = (char, bool);
@@ -91,24 +93,17 @@ impl Tables {
 
     /// The columns of a subquery.
     fn columns(&self, select: &Select) -> HashMap<String, Option<Vec<Origin>>> {
-        let OneSelect::Select { columns, .. } = &select.body.select else {
-            return HashMap::new();
+        let origins = |one: &OneSelect, at: usize| {
+            let expr = clauses::column(clauses::columns(one).get(at)?)?;
+            self.origins(expr).filter(|_| !collates(expr))
         };
-        let origins = |one: &OneSelect, at: usize| match one {
-            OneSelect::Select { columns, .. } => match columns.get(at) {
-                Some(ResultColumn::Expr(expr, _)) => self.origins(expr).filter(|_| !collates(expr)),
-                _ => None,
-            },
-            OneSelect::Values(_) => None,
-        };
+        let columns = clauses::columns(&select.body.select);
         let named = columns.iter().enumerate().filter_map(|(at, column)| {
             let ResultColumn::Expr(_, alias) = column else {
                 return None;
             };
             let name = alias.as_ref().map(As::name)?.as_str().to_owned();
-            let others = select.body.compounds.iter().map(|part| &part.select);
-            let mut parts = std::iter::once(&select.body.select).chain(others);
-            let all = parts.try_fold(Vec::new(), |mut all, part| {
+            let all = clauses::arms(select).try_fold(Vec::new(), |mut all, part| {
                 for origin in origins(part, at)? {
                     if !all.contains(&origin) {
                         all.push(origin);
@@ -153,13 +148,7 @@ impl Tables {
         };
         let mut indexes = schema.get_indices(MAIN, table.get_name());
         column.is_rowid_alias()
-            || indexes.any(|index| {
-                let mut columns = index.columns.iter();
-                let is_it = |first: &IndexColumn| {
-                    first.expr.is_none() && first.name.eq_ignore_ascii_case(name)
-                };
-                index.where_clause.is_none() && counts(index) && columns.next().is_some_and(is_it)
-            })
+            || indexes.any(|it| it.where_clause.is_none() && counts(it) && begins_with(it, name))
     }
 
     /// Returns how an expression compares, if that is known and the same for all of its sources.

@@ -7,6 +7,7 @@
 //!
 //! A condition accepts the same rows after each rewrite. Its value may change between NULL and false.
 
+pub(crate) mod comparisons;
 pub(crate) mod expression_in_subquery;
 pub(crate) mod keyset_bound;
 pub(crate) mod long_in_list;
@@ -19,7 +20,7 @@ pub(crate) mod prefer_range_index;
 pub(crate) mod row_in_subquery;
 pub(crate) mod row_value_conditions;
 pub(crate) mod seek_past_rejected_rows;
-mod single_table;
+pub(crate) mod single_table;
 pub(crate) mod skip_scan;
 pub(crate) mod stream_or_branches;
 
@@ -31,15 +32,17 @@ use ferrolite_sql_syntax::ast::patterns::is_literal_or_parameter;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, bracketed};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Origin, ResolvedColumn, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::{chains, work_limit};
 use limbo_core::schema::{Index, IndexColumn, Schema};
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, Literal, Name, OneSelect, Operator, Select, SelectTable,
-    Stmt, UnaryOperator, Update,
+    Expr, FromClause, JoinConstraint, Literal, Name, Operator, SelectTable, Stmt, UnaryOperator,
+    Update,
 };
 
-use super::subqueries::build::number;
+use crate::ast::build::number;
+use crate::ast::clauses;
+use crate::ast::visitors::{each_expr, each_scoped_query};
 
 /// A larger operand is not copied.
 const MAX_COPIED_TERMS: usize = 100;
@@ -68,18 +71,8 @@ impl Usage {
         self.spelling |= normalize_conditions::may_apply(expr);
         self.not_null |=
             not_null_operand(expr).is_some() || matches!(expr, Expr::Unary(UnaryOperator::Not, _));
-        self.range |= matches!(
-            expr,
-            Expr::Between { .. }
-                | Expr::Binary(
-                    _,
-                    Operator::Less
-                        | Operator::LessEquals
-                        | Operator::Greater
-                        | Operator::GreaterEquals,
-                    _
-                )
-        );
+        self.range |= matches!(expr, Expr::Between { .. })
+            || matches!(expr, Expr::Binary(_, operator, _) if is_inequality(*operator));
         match expr {
             Expr::Binary(_, Operator::Or, _) => self.or = true,
             Expr::Binary(_, operator, _) if operator.is_comparison() => self.comparisons += 1,
@@ -102,20 +95,11 @@ impl Usage {
     }
 }
 
-impl Visitor for Usage {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.add(expr);
-        Ok(Descend::Yes)
-    }
-}
-
 /// Adds the ranges that keysets and patterns imply, for the choice of a join order. Their rules skip those that have one
 /// when they run again. A range in NOCASE order is valid however LIKE compares letters.
 pub(crate) fn add_ranges(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let mut usage = Usage::default();
-    visit::statement(stmt, scope, &mut usage)?;
+    each_expr(stmt, scope, |it| usage.add(it))?;
     if usage.or {
         keyset_bound::rewrite(stmt, scope)?;
     }
@@ -128,27 +112,13 @@ pub(crate) fn add_ranges(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
 /// Returns `Some` if the WHERE of a statement on a single table is an equality on the alias of its rowid.
 fn is_rowid_lookup(stmt: &Stmt, schema: &Schema) -> Option<()> {
     let (table, condition) = match stmt {
-        Stmt::Select(select) => match &select.body.select {
-            OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } if from.joins.is_empty() => match &*from.select {
-                SelectTable::Table(table, ..) => (table, where_clause),
-                _ => return None,
-            },
-            _ => return None,
-        },
-        Stmt::Update(update) => (&update.tbl_name, &update.where_clause),
-        Stmt::Delete {
-            tbl_name,
-            where_clause,
-            ..
-        } => (tbl_name, where_clause),
-        _ => return None,
+        Stmt::Select(select) => {
+            let (from, condition) = clauses::filtered(&select.body.select)?;
+            (clauses::only_table(from)?.0, condition)
+        }
+        _ => clauses::filtered_target(stmt)?,
     };
-    let (Expr::Id(name) | Expr::Qualified(_, name), _) = properties::sides(condition.as_ref()?)?
-    else {
+    let (Expr::Id(name) | Expr::Qualified(_, name), _) = properties::sides(condition)? else {
         return None;
     };
     let table = schema.get_table(MAIN, table.name.as_str())?;
@@ -161,8 +131,13 @@ pub(crate) type Rewrite<'r> = dyn FnMut(&mut Vec<Expr>, &Scope<'_>) -> Result + 
 
 /// Applies a rewrite to each WHERE and ON of a statement.
 pub(crate) fn each_filter(stmt: &mut Stmt, outer: &Scope<'_>, rewrite: &mut Rewrite<'_>) -> Result {
-    let mut filters = Filters(rewrite);
-    visit::statement(stmt, outer, &mut filters)?;
+    each_scoped_query(stmt, outer, |select, outer| {
+        let around = Scope::for_query(select, outer);
+        for (from, condition) in properties::members(select).filter_map(clauses::from_mut) {
+            rewrite_filters(Some(from), condition, Scope::within(&around), rewrite)?;
+        }
+        Ok(())
+    })?;
     let (with, table, from, condition) = match stmt {
         Stmt::Update(Update {
             with,
@@ -184,36 +159,31 @@ pub(crate) fn each_filter(stmt: &mut Stmt, outer: &Scope<'_>, rewrite: &mut Rewr
         scope.define(with);
     }
     scope.add_target(table);
-    filters.rewrite(from, condition.as_deref_mut(), scope)
+    rewrite_filters(from, condition, scope, rewrite)
 }
 
-struct Filters<'f, 'r>(&'f mut Rewrite<'r>);
-
-impl Filters<'_, '_> {
-    fn rewrite(
-        &mut self,
-        from: Option<&mut FromClause>,
-        condition: Option<&mut Expr>,
-        mut scope: Scope<'_>,
-    ) -> Result {
-        let mut conditions = Vec::new();
-        if let Some(from) = from {
-            scope.add_from(from);
-            add_on(from, &mut conditions);
-        }
-        for condition in conditions.into_iter().chain(condition) {
-            work_limit::step()?;
-            let written = conjuncts(condition);
-            let mut terms: Vec<Expr> = written.iter().copied().cloned().collect();
-            (self.0)(&mut terms, &scope)?;
-            if !terms.iter().eq(written)
-                && let Some(rewritten) = chains::chain(terms, Operator::And)
-            {
-                *condition = rewritten;
-            }
-        }
-        Ok(())
+/// Applies a rewrite to each ON of a FROM clause, and then to WHERE.
+fn rewrite_filters(
+    from: Option<&mut FromClause>,
+    condition: &mut Option<Box<Expr>>,
+    mut scope: Scope<'_>,
+    rewrite: &mut Rewrite<'_>,
+) -> Result {
+    let mut conditions = Vec::new();
+    if let Some(from) = from {
+        scope.add_from(from);
+        add_on(from, &mut conditions);
     }
+    for condition in conditions.into_iter().chain(condition.as_deref_mut()) {
+        work_limit::step()?;
+        let written = conjuncts(condition);
+        let mut terms: Vec<Expr> = written.iter().copied().cloned().collect();
+        rewrite(&mut terms, &scope)?;
+        if !terms.iter().eq(written) {
+            set_conjuncts(condition, terms);
+        }
+    }
+    Ok(())
 }
 
 /// Appends the ON conditions of a FROM clause, including those in parenthesized joins.
@@ -232,29 +202,51 @@ fn add_on<'f>(from: &'f mut FromClause, conditions: &mut Vec<&'f mut Expr>) {
     }
 }
 
-impl Visitor for Filters<'_, '_> {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let around = Scope::for_query(select, outer);
-        for member in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } = member
-            {
-                let scope = Scope::within(&around);
-                self.rewrite(Some(from), where_clause.as_deref_mut(), scope)?;
-            }
-        }
-        Ok(())
-    }
-}
-
 /// Returns the conjuncts of a condition, without their parentheses.
-fn conjuncts(condition: &Expr) -> Vec<&Expr> {
+pub(crate) fn conjuncts(condition: &Expr) -> Vec<&Expr> {
     let mut found = Vec::new();
     properties::parts(condition, &mut found);
     found
+}
+
+/// Like [`conjuncts`], for a clause that may be absent.
+pub(crate) fn conjuncts_of(clause: Option<&Expr>) -> Vec<&Expr> {
+    clause.map(conjuncts).unwrap_or_default()
+}
+
+/// Returns the conjuncts of WHERE, followed by those of each ON.
+pub(crate) fn all_conjuncts<'e>(from: &'e FromClause, condition: &'e Expr) -> Vec<&'e Expr> {
+    let mut found = conjuncts(condition);
+    for join in &from.joins {
+        if let Some(JoinConstraint::On(on)) = &join.constraint {
+            properties::parts(on, &mut found);
+        }
+    }
+    found
+}
+
+/// Calls `act` for each conjunct of a condition, which it may change in place.
+pub(crate) fn each_conjunct(
+    condition: &mut Expr,
+    act: &mut dyn FnMut(&mut Expr) -> Result,
+) -> Result {
+    match condition {
+        Expr::Binary(left, Operator::And, right) => {
+            each_conjunct(left, act)?;
+            each_conjunct(right, act)
+        }
+        Expr::Parenthesized(inner) if inner.len() == 1 => {
+            inner.iter_mut().try_for_each(|it| each_conjunct(it, act))
+        }
+        term => act(term),
+    }
+}
+
+/// Replaces a condition with the conjunction of `terms`, unless there are none.
+pub(crate) fn set_conjuncts(condition: &mut Expr, terms: Vec<Expr>) {
+    if let Some(conjunction) = chains::chain(terms, Operator::And) {
+        *condition = conjunction;
+    }
 }
 
 /// Returns the disjuncts of a condition, without their parentheses.
@@ -343,6 +335,34 @@ fn is_value(expr: &Expr) -> bool {
     }
 }
 
+/// Whether an operator is `<`, `<=`, `>` or `>=`.
+pub(crate) fn is_inequality(operator: Operator) -> bool {
+    use Operator::{Greater, GreaterEquals, Less, LessEquals};
+    matches!(operator, Less | LessEquals | Greater | GreaterEquals)
+}
+
+/// Splits an equality between a column of the table `called` and one of another table, in this order.
+pub(crate) fn own_side<'e>(condition: &'e Expr, called: &str) -> Option<(&'e Expr, &'e Expr)> {
+    let (one @ Expr::Qualified(left, _), other @ Expr::Qualified(right, _)) =
+        properties::sides(condition)?
+    else {
+        return None;
+    };
+    match (left.as_str() == called, right.as_str() == called) {
+        (true, false) => Some((one, other)),
+        (false, true) => Some((other, one)),
+        _ => None,
+    }
+}
+
+/// Returns the left side of an IN with a list or a subquery, but not that of NOT IN.
+pub(crate) fn in_operand(condition: &Expr) -> Option<&Expr> {
+    match condition {
+        Expr::InList { lhs, not, .. } | Expr::InSelect { lhs, not, .. } if !not => Some(lhs),
+        _ => None,
+    }
+}
+
 /// Returns the operand of IS NOT NULL.
 pub(crate) fn not_null_operand(condition: &Expr) -> Option<&Expr> {
     match condition {
@@ -372,7 +392,7 @@ fn is_copyable(operand: &Expr, schema: &Schema) -> Result<bool> {
     Ok(!properties.volatile && properties.size <= MAX_COPIED_TERMS)
 }
 
-fn compare(left: &Expr, operator: Operator, right: &Expr) -> Expr {
+pub(crate) fn compare(left: &Expr, operator: Operator, right: &Expr) -> Expr {
     Expr::Binary(bracketed(left.clone()), operator, bracketed(right.clone()))
 }
 

@@ -10,91 +10,58 @@
 //! unnoticed. Names must be [qualified](super::qualify_names).
 
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::{from_clause, properties};
 use limbo_core::schema::Schema;
-use turso_parser::ast::{Expr, JoinConstraint, JoinedSelectTable, Select, SelectTable};
+use turso_parser::ast::{Expr, JoinConstraint, JoinedSelectTable, Select, SelectTable, Stmt};
 
 use super::affinity::Tables;
+use crate::ast::visitors::{each_expr, each_query};
+use crate::conditions::own_side;
 
-/// Removes such joins.
-pub(crate) struct EliminateLeftJoin<'s> {
-    schema: &'s Schema,
-    tables: &'s Tables,
-    /// The number of removed joins.
-    pub(crate) done: usize,
-}
-
-impl<'s> EliminateLeftJoin<'s> {
-    pub(crate) fn new(tables: &'s Tables, schema: &'s Schema) -> Self {
-        Self {
-            schema,
-            tables,
-            done: 0,
-        }
-    }
-
-    /// Returns the name of a join's table if the join looks it up by a unique key.
-    fn found_by_key(&self, join: &JoinedSelectTable) -> Option<String> {
-        let (SelectTable::Table(_, _, None), Some(JoinConstraint::On(on)), true) = (
-            &*join.table,
-            &join.constraint,
-            properties::is_left(join.operator),
-        ) else {
-            return None;
-        };
-        let called = properties::called(&join.table)?.as_str();
-        let (one @ Expr::Qualified(left, _), other @ Expr::Qualified(right, _)) =
-            properties::sides(on)?
-        else {
-            return None;
-        };
-        let key = match (left.as_str() == called, right.as_str() == called) {
-            (true, false) => one,
-            (false, true) => other,
-            _ => return None,
-        };
-        (self.tables.compare_equally(one, other) && self.tables.is_key(key, self.schema))
-            .then(|| called.to_owned())
-    }
-}
-
-impl Visitor for EliminateLeftJoin<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn select_done(&mut self, select: &mut Select, scope: &Scope<'_>) -> Result {
+/// Returns the number of removed joins.
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, tables: &Tables) -> Result<usize> {
+    let mut done = 0;
+    each_query(stmt, scope, |select| {
         let froms = from_clause::froms(select).filter(|from| !properties::has_right(from));
         let joins = froms.flat_map(|from| &from.joins);
-        let found: Vec<String> = joins.filter_map(|join| self.found_by_key(join)).collect();
+        let found = joins.filter_map(|join| found_by_key(join, tables, scope.schema));
         // From right to left: a table may be needed only by the next join.
-        for called in found.iter().rev() {
-            let mut uses = Uses { called, count: 0 };
-            visit::select(select, scope, &mut uses)?;
-            if uses.count == 1 {
+        for called in found.collect::<Vec<_>>().iter().rev() {
+            if references(select, called, scope)? == 1 {
                 for from in from_clause::froms(select) {
                     from.joins.retain(|join| {
                         properties::called(&join.table).is_none_or(|name| name.as_str() != called)
                     });
                 }
-                self.done += 1;
+                done += 1;
             }
         }
         Ok(())
-    }
+    })?;
+    Ok(done)
+}
+
+/// Returns the name of a join's table if the join looks it up by a unique key.
+fn found_by_key(join: &JoinedSelectTable, tables: &Tables, schema: &Schema) -> Option<String> {
+    let (SelectTable::Table(_, _, None), Some(JoinConstraint::On(on)), true) = (
+        &*join.table,
+        &join.constraint,
+        properties::is_left(join.operator),
+    ) else {
+        return None;
+    };
+    let called = properties::called(&join.table)?.as_str();
+    let (key, other) = own_side(on, called)?;
+    (tables.compare_equally(key, other) && tables.is_key(key, schema)).then(|| called.to_owned())
 }
 
 /// Counts the references to a table's columns in a query.
-struct Uses<'c> {
-    called: &'c str,
-    count: usize,
-}
-
-impl Visitor for Uses<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        let is_it = matches!(expr, Expr::Qualified(table, _) if table.as_str() == self.called);
-        self.count += usize::from(is_it);
-        Ok(Descend::Yes)
-    }
+fn references(select: &mut Select, called: &str, scope: &Scope<'_>) -> Result<usize> {
+    let mut count = 0;
+    each_expr(select, scope, |expr| {
+        let is_it = matches!(expr, Expr::Qualified(table, _) if table.as_str() == called);
+        count += usize::from(is_it);
+    })?;
+    Ok(count)
 }

@@ -23,8 +23,6 @@ mod joins;
 mod substitute;
 mod uses;
 
-use std::collections::HashSet;
-
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::properties::{self, Clause, ExprProperties};
@@ -32,11 +30,12 @@ use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
 use limbo_core::schema::{self, Schema};
 use turso_parser::ast::{
-    Distinctness, Expr, FromClause, JoinConstraint, JoinedSelectTable, Literal, OneSelect,
-    Operator, ResultColumn, Select, SelectTable, SortedColumn,
+    Distinctness, Expr, JoinConstraint, JoinedSelectTable, Literal, OneSelect, Operator,
+    ResultColumn, Select, SelectTable, SortedColumn,
 };
 
 use super::search_queries::is_searched;
+use crate::ast::clauses;
 use joins::left_last;
 use substitute::{Flattened, substitute, substitute_in_order};
 use uses::{Counted, Uses};
@@ -105,17 +104,11 @@ impl Flatten<'_> {
         one: &mut OneSelect,
         mut order_by: Option<&mut Vec<SortedColumn>>,
     ) -> Result<bool> {
-        let is_subquery = |table: &SelectTable| matches!(table, SelectTable::Select { .. });
-        let OneSelect::Select {
-            from: Some(from),
-            where_clause,
-            ..
-        } = one
-        else {
+        let Some((from, where_clause)) = clauses::from_mut(one) else {
             return Ok(false);
         };
         let has_subquery =
-            is_subquery(&from.select) || from.joins.iter().any(|join| is_subquery(&join.table));
+            clauses::tables(from).any(|it| matches!(it.0, SelectTable::Select { .. }));
         if !has_subquery || properties::has_right(from) {
             return Ok(false);
         }
@@ -192,12 +185,7 @@ impl Flatten<'_> {
             }
             substitute(one, &gone, &scope)?;
             // A condition may now refer to tables that were inside a subquery.
-            if let OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } = one
-            {
+            if let Some((from, where_clause)) = clauses::from_mut(one) {
                 make_inner(from, where_clause.as_deref());
                 left_last(from, where_clause, self.schema)?;
             }
@@ -243,7 +231,7 @@ impl Flatten<'_> {
         if condition.volatile || condition.aggregates || is_left && condition.queries {
             return Ok(None);
         }
-        if is_left && !(from.joins.is_empty() && matches!(&*from.select, SelectTable::Table(..))) {
+        if is_left && clauses::only_table(from).is_none() {
             return Ok(None);
         }
         // A virtual table would repeat its search for each row of the left side.
@@ -252,7 +240,7 @@ impl Flatten<'_> {
         }
         let name = alias.name().as_str();
         let uses = uses.get(name);
-        let own = table_names(from);
+        let own = clauses::table_names(from);
         let mut growth = 0;
         for column in &mut *columns {
             let ResultColumn::Expr(expr, Some(alias)) = column else {
@@ -301,14 +289,6 @@ impl Flatten<'_> {
     }
 }
 
-fn table_names(from: &mut FromClause) -> HashSet<String> {
-    let mut names = HashSet::new();
-    from_clause::tables(from, &mut |table| {
-        names.extend(properties::called(table).map(|name| name.as_str().to_owned()));
-    });
-    names
-}
-
 /// Whether an expression is certainly a number or NULL, so that no collation applies to it.
 fn is_number(expr: &Expr) -> bool {
     match expr {
@@ -319,12 +299,8 @@ fn is_number(expr: &Expr) -> bool {
         ),
         Expr::Subquery(query) => match &query.body.select {
             OneSelect::Select { columns, .. } => {
-                let mut columns = columns.iter();
-                let is_it = |column: &ResultColumn| match column {
-                    ResultColumn::Expr(expr, _) => is_number(expr),
-                    ResultColumn::Star | ResultColumn::TableStar(_) => false,
-                };
-                query.body.compounds.is_empty() && columns.all(is_it)
+                let mut columns = columns.iter().map(clauses::column);
+                query.body.compounds.is_empty() && columns.all(|it| it.is_some_and(is_number))
             }
             OneSelect::Values(_) => false,
         },
@@ -342,6 +318,7 @@ struct Inner {
 }
 
 /// How the outer query treats the ORDER BY of a subquery.
+#[derive(Default)]
 struct Outer {
     /// It has no ORDER BY, and takes over the subquery's.
     takes_order: bool,
@@ -363,10 +340,7 @@ impl Outer {
             ..
         } = one
         else {
-            return Ok(Self {
-                takes_order: false,
-                drops_order: false,
-            });
+            return Ok(Self::default());
         };
         let look = ExprProperties::at(properties::shown(columns), schema)?;
         let is_plain = group_by.is_none()
@@ -389,11 +363,7 @@ fn resolve_position(term: &mut Expr, columns: &[ResultColumn]) -> bool {
     if let Expr::Collate(inner, _) = term {
         return resolve_position(inner, columns);
     }
-    if let Expr::Literal(Literal::Numeric(place)) = term
-        && let Ok(place) = place.parse::<usize>()
-        && let Some(ResultColumn::Expr(expr, _)) =
-            place.checked_sub(1).and_then(|at| columns.get(at))
-    {
+    if let Some(ResultColumn::Expr(expr, _)) = clauses::numbered(term, columns) {
         *term = (**expr).clone();
     }
     !is_position(term)

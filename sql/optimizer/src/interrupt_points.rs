@@ -13,26 +13,22 @@ use ferrolite_sql_functions as functions;
 use ferrolite_sql_functions::INTERRUPT_POINT;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
-use turso_parser::ast::{OneSelect, Select};
+use ferrolite_sql_syntax::ast::visit::Result;
+use turso_parser::ast::Stmt;
+
+use crate::ast::clauses;
+use crate::ast::visitors::each_query;
 
 /// A statement with fewer terms after expansion, about 250 queries, compiles in milliseconds and is left alone.
 pub(crate) const MIN_TERMS: u64 = 20_000;
 /// The same for one command of a trigger. It is lower because a statement can fire many triggers.
 pub(crate) const MIN_TRIGGER_TERMS: u64 = 4_000;
 
-pub(crate) struct InterruptPoints;
-
-impl Visitor for InterruptPoints {
-    const NEEDS_NAMES: bool = false;
-
-    fn select_done(&mut self, select: &mut Select, _outer: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    each_query(stmt, scope, |select| {
         for member in properties::members(select) {
-            if let OneSelect::Select { where_clause, .. } = member {
-                let point = Box::new(functions::expr(INTERRUPT_POINT, Vec::new()));
-                *where_clause = properties::both(where_clause.take(), Some(point));
-            }
+            clauses::add_condition(member, functions::expr(INTERRUPT_POINT, Vec::new()));
         }
         Ok(())
-    }
+    })
 }

@@ -35,8 +35,9 @@ use std::collections::HashSet;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::chains;
-use ferrolite_sql_syntax::ast::properties::{self};
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use limbo_core::schema::Schema;
@@ -49,25 +50,22 @@ use super::access_paths::first_sorted;
 use super::flatten_subqueries::make_inner;
 use super::push_down_predicates::PushDown;
 use super::subquery_to_lateral;
+use crate::ast::clauses::{self, scope_of};
+use crate::conditions::conjuncts;
 use cost::{Plan, Step};
 use keys::Key;
 use sources::{Ctes, Join};
 
 /// Whether a query has a join that is worth optimizing even without a subquery.
-pub(crate) fn may_apply(select: &mut Select, outer: &Scope<'_>) -> bool {
-    properties::members(select).any(|one| match one {
-        OneSelect::Select {
-            from: Some(from),
-            where_clause,
-            ..
-        } => {
+pub(crate) fn may_apply(select: &Select, outer: &Scope<'_>) -> bool {
+    clauses::arms(select).any(|one| {
+        clauses::from(one).is_some_and(|from| {
             let mut joins = from.joins.iter();
             joins.any(|join| !properties::is_cross(join.operator))
                 && !properties::has_right(from)
-                && !is_pair_by_key(from, where_clause.as_deref(), outer)
+                && !is_pair_by_key(from, clauses::condition(one), outer)
                 && !temporary::hides_tables(outer.schema)
-        }
-        _ => false,
+        })
     })
 }
 
@@ -79,8 +77,7 @@ fn is_pair_by_key(from: &FromClause, condition: Option<&Expr>, outer: &Scope<'_>
     if matches!(*second.table, SelectTable::Sub(..)) {
         return false;
     }
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
+    let scope = scope_of(from, outer);
     let is_key = |expr: &Expr| {
         scope.column(expr).is_some_and(|found| {
             let table = found.source.table().map_or("", |table| table.get_name());
@@ -93,8 +90,7 @@ fn is_pair_by_key(from: &FromClause, condition: Option<&Expr>, outer: &Scope<'_>
         })
     };
     let is_value = |expr: &Expr| matches!(expr, Expr::Literal(_) | Expr::Variable(_));
-    let mut parts = Vec::new();
-    properties::parts(condition, &mut parts);
+    let parts = conjuncts(condition);
     let mut equalities = parts.into_iter().filter_map(properties::sides);
     equalities.any(|(a, b)| is_value(b) && is_key(a) || is_value(a) && is_key(b))
 }
@@ -128,9 +124,7 @@ impl Visitor for JoinOrder<'_> {
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
         sources::estimate_ctes(select, &self.push, &mut self.ctes)?;
         let is_limited = select.limit.is_some();
-        properties::sorted_members(select).try_for_each(|(one, order_by)| {
-            self.one(one, order_by.map_or(&[], |it| it.as_slice()), is_limited)
-        })
+        contents::arms(select).try_for_each(|(one, order_by)| self.one(one, order_by, is_limited))
     }
 }
 
@@ -146,12 +140,10 @@ impl<'s> JoinOrder<'s> {
     }
 
     fn one(&mut self, one: &mut OneSelect, order_by: &[SortedColumn], is_limited: bool) -> Result {
-        match one {
-            OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } if !from.joins.is_empty() && !properties::has_right(from) => {
+        match clauses::from_mut(one) {
+            Some((from, where_clause))
+                if !from.joins.is_empty() && !properties::has_right(from) =>
+            {
                 make_inner(from, where_clause.as_deref());
             }
             _ => return Ok(()),

@@ -17,6 +17,7 @@
 
 pub mod access_paths;
 pub(crate) mod affinity;
+pub(crate) mod ast;
 pub(crate) mod compounds;
 pub(crate) mod conditions;
 pub(crate) mod eliminate_left_join;
@@ -43,15 +44,16 @@ use std::collections::HashSet;
 use ferrolite_sql_runtime::rule::RuleKind::Optimization;
 use ferrolite_sql_runtime::rule::{self, Rule, RuleInfo, Snapshot, Stage, Trace};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result};
-use ferrolite_sql_syntax::ast::work_limit;
+use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::{properties, work_limit};
 use ferrolite_sql_syntax::expansion::Measured;
 use limbo_core::LimboError;
-use turso_parser::ast::Stmt;
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, FromClause, Select, Stmt};
 
 use affinity::Tables;
-use compounds::push_down_limit;
-use compounds::sort_compound_arms::SortCompoundArms;
+use ast::clauses;
+use compounds::{push_down_limit, sort_compound_arms};
 use flatten_subqueries::Flatten;
 use index_order::join_order_for_limit::JoinOrderForLimit;
 use index_order::redundant_sort_keys::RedundantSortKeys;
@@ -77,175 +79,103 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         },
     },
     // This rule and the next precede flattening, which leaves nested and RIGHT joins alone.
-    Rule {
-        name: "nested_joins",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            it.changes += nested_joins::rewrite(it.stmt, it.scope)?;
-            Ok(())
-        },
-    },
-    Rule {
-        name: "right_join_to_left",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            it.changes += right_join_to_left::rewrite(it.stmt, it.scope)?;
-            Ok(())
-        },
-    },
+    step("nested_joins", |it| it.each_join(nested_joins::rewrite)),
+    step("right_join_to_left", |it| {
+        it.each_join(right_join_to_left::rewrite)
+    }),
     // Before the remaining rules, which then see the tables of a subquery as part of the join.
-    Rule {
-        name: "flatten_subqueries",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| visit::statement(it.stmt, it.scope, &mut it.flatten),
-    },
+    step("flatten_subqueries", |it| {
+        visit::statement(it.stmt, it.scope, &mut it.flatten)
+    }),
     // Each distributed join has new subqueries to flatten.
-    Rule {
-        name: "push_join_into_union",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            let schema = it.scope.schema;
-            let mut tables = Tables::of(it.stmt, schema)?;
-            let mut named = 0;
-            while push_join_into_union::rewrite(it.stmt, &tables, schema, &mut named)? {
-                visit::statement(it.stmt, it.scope, &mut it.flatten)?;
-                tables = Tables::of(it.stmt, schema)?;
-            }
-            it.tables = Some(tables);
-            it.changes += named;
-            Ok(())
-        },
-    },
-    Rule {
-        name: "eliminate_left_join",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule = eliminate_left_join::EliminateLeftJoin::new(tables, it.scope.schema);
-            visit::statement(it.stmt, it.scope, &mut rule)?;
-            it.changes += rule.done;
-            Ok(())
-        },
-    },
+    step("push_join_into_union", |it| {
+        let schema = it.scope.schema;
+        let mut tables = Tables::of(it.stmt, schema)?;
+        let mut named = 0;
+        while push_join_into_union::rewrite(it.stmt, &tables, schema, &mut named)? {
+            visit::statement(it.stmt, it.scope, &mut it.flatten)?;
+            tables = Tables::of(it.stmt, schema)?;
+        }
+        it.tables = Some(tables);
+        it.changes += named;
+        Ok(())
+    }),
+    step("eliminate_left_join", |it| {
+        it.with_tables(eliminate_left_join::rewrite)
+    }),
     // After flattening, which turns the columns of one subquery into those of several tables.
-    Rule {
-        name: "factor_disjunctions",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            it.changes += factor_disjunctions::rewrite(it.stmt, it.scope)?;
-            Ok(())
-        },
-    },
+    step("factor_disjunctions", |it| {
+        it.each_join(factor_disjunctions::rewrite)
+    }),
     // After flattening, for the subqueries that remain. Its traversal also runs `push_down_limit` and
     // `subquery_to_lateral`, which depend on the conditions that have just moved.
-    Rule {
-        name: "push_down_predicates",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule = PushDown::new(tables, it.scope.schema, it.trace);
-            visit::statement(it.stmt, it.scope, &mut rule)?;
-            it.changes += rule.done;
-            Ok(())
-        },
-    },
+    step("push_down_predicates", |it| {
+        let tables = tables(&mut it.tables, it.stmt, it.scope)?;
+        let mut rule = PushDown::new(tables, it.scope.schema, it.trace);
+        visit::statement(it.stmt, it.scope, &mut rule)?;
+        it.changes += rule.done;
+        Ok(())
+    }),
     // After predicate pushdown, because the conditions of a query determine whether it pays off.
-    Rule {
-        name: "in_to_exists",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule = in_to_exists::InToExists::new(tables, it.scope.schema);
-            visit::statement(it.stmt, it.scope, &mut rule)?;
-            it.changes += rule.done;
-            Ok(())
-        },
-    },
+    step("in_to_exists", |it| it.with_tables(in_to_exists::rewrite)),
     // After the rules that bring conditions to their tables, and before those that order joins.
-    Rule {
-        name: "ranges_for_join_order",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| conditions::add_ranges(it.stmt, it.scope),
-    },
+    step("ranges_for_join_order", |it| {
+        conditions::add_ranges(it.stmt, it.scope)
+    }),
     // After the rules that bring conditions and sort keys into one query.
-    Rule {
-        name: "flattened_redundant_sort_keys",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            let mut rule = RedundantSortKeys::default();
-            visit::statement(it.stmt, it.scope, &mut rule)?;
-            it.changes += rule.done;
-            Ok(())
-        },
-    },
+    step("flattened_redundant_sort_keys", |it| {
+        let mut rule = RedundantSortKeys::default();
+        visit::statement(it.stmt, it.scope, &mut rule)?;
+        it.changes += rule.done;
+        Ok(())
+    }),
     // Before `join_order`, which optimizes the cost of all rows and respects the order that this rule has fixed.
-    Rule {
-        name: "flattened_join_order_for_limit",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            let mut rule = JoinOrderForLimit {
-                precedes_join_order: true,
-                done: 0,
-            };
-            visit::statement(it.stmt, it.scope, &mut rule)?;
-            it.changes += rule.done;
-            Ok(())
-        },
-    },
+    step("flattened_join_order_for_limit", |it| {
+        let mut rule = JoinOrderForLimit {
+            precedes_join_order: true,
+            done: 0,
+        };
+        visit::statement(it.stmt, it.scope, &mut rule)?;
+        it.changes += rule.done;
+        Ok(())
+    }),
     // After the rules that change the tables and conditions of a join. It runs `subquery_to_lateral` too.
-    Rule {
-        name: "join_order",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule =
-                join_order::JoinOrder::new(PushDown::new(tables, it.scope.schema, it.trace));
-            visit::statement(it.stmt, it.scope, &mut rule)?;
-            it.changes += rule.done;
-            it.reached_once = rule.reached_once;
-            Ok(())
-        },
-    },
+    step("join_order", |it| {
+        let tables = tables(&mut it.tables, it.stmt, it.scope)?;
+        let mut rule = join_order::JoinOrder::new(PushDown::new(tables, it.scope.schema, it.trace));
+        visit::statement(it.stmt, it.scope, &mut rule)?;
+        it.changes += rule.done;
+        it.reached_once = rule.reached_once;
+        Ok(())
+    }),
     // After the rules that push conditions into the arms, because the subqueries that it adds accept none.
-    Rule {
-        name: "sort_compound_arms",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            let mut rule = SortCompoundArms::new(tables(&mut it.tables, it.stmt, it.scope)?);
-            visit::statement(it.stmt, it.scope, &mut rule)?;
-            it.changes += rule.done;
-            Ok(())
-        },
-    },
+    step("sort_compound_arms", |it| {
+        it.with_tables(sort_compound_arms::rewrite)
+    }),
     // After `join_order`, which finds the subqueries that run at most once anyway.
+    step("materialize_subqueries", |it| {
+        let in_with = matches!(it.stmt, Stmt::Insert { with: Some(_), .. });
+        let reached_once = std::mem::take(&mut it.reached_once);
+        let mut rule =
+            materialize_subqueries::Materialize::new(it.scope.schema, reached_once, in_with);
+        visit::statement(it.stmt, it.scope, &mut rule)?;
+        it.changes += rule.done;
+        Ok(())
+    }),
+];
+
+/// Returns a rule that needs qualified names.
+const fn step(
+    name: &'static str,
+    apply: fn(&mut Optimizer<'_>) -> Result,
+) -> Rule<Optimizer<'static>> {
     Rule {
-        name: "materialize_subqueries",
+        name,
         kind: Optimization,
         applies: |it| it.is_qualified,
-        apply: |it| {
-            let in_with = matches!(it.stmt, Stmt::Insert { with: Some(_), .. });
-            let reached_once = std::mem::take(&mut it.reached_once);
-            let mut rule =
-                materialize_subqueries::Materialize::new(it.scope.schema, reached_once, in_with);
-            visit::statement(it.stmt, it.scope, &mut rule)?;
-            it.changes += rule.done;
-            Ok(())
-        },
-    },
-];
+        apply,
+    }
+}
 
 /// A copy of a statement while it is optimized.
 struct Optimizer<'a> {
@@ -273,6 +203,37 @@ impl Stage for Optimizer<'static> {
 
     fn may_optimize(input: &Optimizer<'_>) -> bool {
         input.is_qualified
+    }
+}
+
+impl Optimizer<'_> {
+    /// Runs a rule that needs the statement's tables, and counts its changes.
+    fn with_tables(&mut self, rule: fn(&mut Stmt, &Scope<'_>, &Tables) -> Result<usize>) -> Result {
+        let tables = tables(&mut self.tables, self.stmt, self.scope)?;
+        self.changes += rule(self.stmt, self.scope, tables)?;
+        Ok(())
+    }
+
+    /// Runs a rule for each FROM clause, before those of its subqueries.
+    fn each_join(&mut self, rule: JoinRule) -> Result {
+        let mut visitor = EachJoin(rule, &mut self.changes);
+        visit::statement(self.stmt, self.scope, &mut visitor)
+    }
+}
+
+/// A rule that rewrites a FROM clause and its WHERE, and returns the number of its changes.
+type JoinRule = fn(&mut FromClause, &mut Option<Box<Expr>>, &Schema) -> Result<usize>;
+
+struct EachJoin<'a>(JoinRule, &'a mut usize);
+
+impl Visitor for EachJoin<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        for (from, condition) in properties::members(select).filter_map(clauses::from_mut) {
+            *self.1 += (self.0)(from, condition, outer.schema)?;
+        }
+        Ok(())
     }
 }
 

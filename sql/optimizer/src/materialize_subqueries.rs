@@ -24,11 +24,13 @@ use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
 use ferrolite_sql_syntax::ast::{chains, from_clause};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    As, CommonTableExpr, Expr, FromClause, JoinedSelectTable, Literal, Materialized, Name,
-    OneSelect, Operator, QualifiedName, ResultColumn, Select, SelectTable, With,
+    As, CommonTableExpr, Expr, FromClause, JoinedSelectTable, Materialized, Name, OneSelect,
+    Operator, QualifiedName, ResultColumn, Select, SelectTable, With,
 };
 
 use super::flatten_subqueries::MAX_TABLES;
+use crate::ast::build::{derived, join, number, select, shown};
+use crate::ast::clauses;
 
 /// Turns subqueries into materialized common table expressions.
 pub(crate) struct Materialize<'s> {
@@ -91,12 +93,7 @@ impl<'s> Materialize<'s> {
         may_end_early: bool,
         made: &mut Vec<CommonTableExpr>,
     ) -> Result {
-        let OneSelect::Select {
-            from: Some(from),
-            where_clause,
-            ..
-        } = one
-        else {
+        let Some((from, where_clause)) = clauses::from_mut(one) else {
             return Ok(());
         };
         if from.joins.is_empty() || properties::has_right(from) {
@@ -125,8 +122,7 @@ impl<'s> Materialize<'s> {
         let mut operators = from.joins.iter().map(|join| join.operator);
         let is_fixed = operators
             .all(|operator| properties::is_cross(operator) || properties::is_left(operator));
-        let tables: Vec<&SelectTable> =
-            properties::tables(from).map(|(table, _)| &*table).collect();
+        let tables: Vec<&SelectTable> = clauses::tables(from).map(|(table, _)| table).collect();
         let mut is_asked = None;
         if is_fixed && !is_repeated && known.iter().all(|(_, look)| is_about(look, &tables)) {
             if !may_end_early {
@@ -259,15 +255,7 @@ fn build(table: &mut SelectTable, condition: Option<Box<Expr>>) -> Option<Common
 /// rows, it scans that table for each.
 pub(crate) fn seemingly_many() -> JoinedSelectTable {
     let row = OneSelect::Values(vec![vec![Box::new(properties::nothing())]]);
-    JoinedSelectTable {
-        operator: properties::CROSS,
-        table: Box::new(SelectTable::Select {
-            select: properties::alone(row),
-            alias: None,
-            lateral: false,
-        }),
-        constraint: None,
-    }
+    join(properties::CROSS, derived(properties::alone(row), None))
 }
 
 /// Builds a test of whether the first tables of a join have any row, if conditions may leave none. It ends before a table that is not `worthwhile`.
@@ -292,10 +280,7 @@ fn exists(
     tables: impl IntoIterator<Item = SelectTable>,
     condition: Option<Box<Expr>>,
 ) -> Box<Expr> {
-    let any = ResultColumn::Expr(
-        Box::new(Expr::Literal(Literal::Numeric("1".to_owned()))),
-        None,
-    );
+    let any = shown(*number(1));
     Box::new(Expr::Exists(Box::new(query(any, tables, condition))))
 }
 
@@ -317,17 +302,7 @@ fn query(
     tables: impl IntoIterator<Item = SelectTable>,
     condition: Option<Box<Expr>>,
 ) -> Select {
-    let tables = tables.into_iter().map(|table| JoinedSelectTable {
-        operator: properties::CROSS,
-        table: Box::new(table),
-        constraint: None,
-    });
-    properties::alone(OneSelect::Select {
-        distinctness: None,
-        columns: vec![column],
-        from: properties::joined(tables.collect()),
-        where_clause: condition,
-        group_by: None,
-        window_clause: Vec::new(),
-    })
+    let tables = tables.into_iter().map(|it| join(properties::CROSS, it));
+    let from = properties::joined(tables.collect());
+    properties::alone(select(vec![column], from, condition))
 }

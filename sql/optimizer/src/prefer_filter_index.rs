@@ -14,49 +14,40 @@
 //! Before `kind IN (1, 2)`, the `+` makes the engine find the rows by another, more selective condition on the table.
 
 use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_syntax::ast::properties::{self};
+use ferrolite_sql_syntax::ast::aggregates::contents;
+use ferrolite_sql_syntax::ast::patterns::is_literal_or_parameter;
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, Source};
 use ferrolite_sql_syntax::ast::tables::begins_with;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{Descend, Result};
 use limbo_core::schema::Index;
 use turso_parser::ast::{
-    Expr, FunctionTail, GroupBy, JoinConstraint, Literal, OneSelect, Operator, Over, ResultColumn,
-    Select, SelectTable, SortedColumn, UnaryOperator,
+    Expr, GroupBy, OneSelect, Over, ResultColumn, Select, SelectTable, SortedColumn, UnaryOperator,
+    Window,
 };
 
 use super::access_paths::statistics;
-
-pub(crate) struct PreferFilterIndex;
+use crate::ast::clauses::{self, scope_of};
+use crate::ast::visitors::{each_expr, each_expr_pruned};
+use crate::conditions::{all_conjuncts, each_conjunct};
 
 /// Whether the rule may apply to a query.
 pub(crate) fn may_apply(select: &Select) -> bool {
-    let OneSelect::Select {
-        where_clause,
-        group_by,
-        window_clause,
-        ..
-    } = &select.body.select
-    else {
-        return false;
-    };
-    let is_sorted = !select.order_by.is_empty() || group_by.is_some() || !window_clause.is_empty();
-    is_sorted && where_clause.is_some()
+    let one = &select.body.select;
+    let is_sorted = !select.order_by.is_empty()
+        || clauses::group_by(one).is_some()
+        || matches!(one, OneSelect::Select { window_clause, .. } if !window_clause.is_empty());
+    is_sorted && clauses::condition(one).is_some()
 }
 
 /// Whether an expression is a window function or an IN list.
 pub(crate) fn has_part(expr: &Expr) -> bool {
-    matches!(expr, Expr::InList { .. })
-        || matches!(expr, Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. }
-        if filter_over.over_clause.is_some())
+    matches!(expr, Expr::InList { .. }) || contents::is_window(expr)
 }
 
-impl Visitor for PreferFilterIndex {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let around = Scope::for_query(select, outer);
-        properties::sorted_members(select).try_for_each(|(part, order_by)| {
-            one(part, order_by.unwrap_or(&mut Vec::new()), &around)
-        })
-    }
+pub(crate) fn rewrite(select: &mut Select, outer: &Scope<'_>) -> Result {
+    let around = Scope::for_query(select, outer);
+    contents::arms(select).try_for_each(|(part, order_by)| one(part, order_by, &around))
 }
 
 fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) -> Result {
@@ -71,15 +62,7 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
     else {
         return Ok(());
     };
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
-    let mut parts = Vec::new();
-    properties::parts(condition, &mut parts);
-    for join in &from.joins {
-        if let Some(JoinConstraint::On(on)) = &join.constraint {
-            properties::parts(on, &mut parts);
-        }
-    }
+    let scope = scope_of(from, outer);
     let here = |expr: &Expr| scope.column(expr).filter(|found| found.depth == 0);
     let mut sought = Compared {
         columns: Vec::new(),
@@ -88,7 +71,7 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
         has_hint: matches!(*from.select, SelectTable::Table(_, _, Some(_))),
         scope: &scope,
     };
-    for part in parts {
+    for part in all_conjuncts(from, condition) {
         if let Expr::InList {
             lhs, not: false, ..
         } = part
@@ -109,7 +92,12 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
             }
         }
     }
-    sought.unindex_lists(condition);
+    each_conjunct(condition, &mut |term| {
+        if sought.has_better_condition(term) {
+            *term = properties::not_indexed(std::mem::take(term));
+        }
+        Ok(())
+    })?;
     if sought.columns.is_empty() {
         return Ok(());
     }
@@ -121,52 +109,35 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
         sought.sort_afterwards(&mut first.expr, columns);
     }
     for definition in window_clause {
-        let window = &mut definition.window;
-        let first = window.partition_by.first_mut().map(|term| &mut **term);
-        let sorted = window.order_by.first_mut().map(|term| &mut *term.expr);
-        if let Some(first) = first.or(sorted) {
-            sought.sort_afterwards(first, &[]);
-        }
+        sought.sort_window_afterwards(&mut definition.window);
     }
-    let mut windows = Windows(&sought);
-    for column in columns {
-        if let ResultColumn::Expr(expr, _) = column {
-            visit::expr(expr, &Scope::of(scope.schema), &mut windows)?;
-        }
+    for column in properties::shown(columns) {
+        each_expr_pruned(column, &Scope::of(scope.schema), |expr| {
+            if let Expr::FunctionCall { filter_over, .. }
+            | Expr::FunctionCallStar { filter_over, .. } = expr
+                && let Some(Over::Window(window)) = filter_over.over_clause.as_deref_mut()
+            {
+                sought.sort_window_afterwards(window);
+            }
+            match expr {
+                Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => Descend::No,
+                _ => Descend::Yes,
+            }
+        })?;
     }
     Ok(())
 }
 
 /// Whether a value is known before the query reads any row.
-pub(crate) fn is_given(value: &Expr, scope: &Scope<'_>) -> Result<bool> {
-    match value {
-        Expr::Literal(_) | Expr::Variable(_) => Ok(true),
-        value => {
-            let mut own = Own {
-                found: false,
-                scope,
-            };
-            visit::expr(&mut value.clone(), &Scope::of(scope.schema), &mut own)?;
-            Ok(!own.found)
-        }
+fn is_given(value: &Expr, scope: &Scope<'_>) -> Result<bool> {
+    let mut is_given = true;
+    if !is_literal_or_parameter(value) {
+        each_expr(&mut value.clone(), &Scope::of(scope.schema), |expr| {
+            is_given &= scope.column(expr).is_none_or(|column| column.depth > 0)
+                && !matches!(expr, Expr::Subquery(_) | Expr::Exists(_));
+        })?;
     }
-}
-
-/// Looks for columns of a query's own tables.
-struct Own<'a> {
-    found: bool,
-    scope: &'a Scope<'a>,
-}
-
-impl Visitor for Own<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        let column = self.scope.column(expr);
-        self.found |= column.is_some_and(|column| column.depth == 0)
-            || matches!(expr, Expr::Subquery(_) | Expr::Exists(_));
-        Ok(Descend::Yes)
-    }
+    Ok(is_given)
 }
 
 /// Columns that are compared with values.
@@ -183,14 +154,8 @@ struct Compared<'a> {
 
 impl Compared<'_> {
     fn indexes(&self, of: &Source) -> impl Iterator<Item = &Index> {
-        let name = of.table().map(|table| table.get_name().to_owned());
-        let indexes = name.map(|name| {
-            self.scope
-                .schema
-                .get_indices(MAIN, &name)
-                .collect::<Vec<_>>()
-        });
-        indexes.into_iter().flatten().map(|index| &**index)
+        let (tables, schema) = (of.table().into_iter(), self.scope.schema);
+        tables.flat_map(move |table| schema.get_indices(MAIN, table.get_name()).map(|it| &**it))
     }
 
     /// Whether an index can find rows by a column.
@@ -218,54 +183,43 @@ impl Compared<'_> {
             })
     }
 
-    /// Keeps an IN list from being used to find the rows of a table if another condition is more selective.
-    fn unindex_lists(&self, condition: &mut Expr) {
-        match condition {
-            Expr::Binary(left, Operator::And, right) => {
-                self.unindex_lists(left);
-                self.unindex_lists(right);
-            }
-            Expr::Parenthesized(inner) => {
-                if let [inner] = inner.as_mut_slice() {
-                    self.unindex_lists(inner);
-                }
-            }
-            Expr::InList {
-                lhs,
-                not: false,
-                rhs,
-            } => {
-                let Some(listed) = self.scope.column(lhs).filter(|found| found.depth == 0) else {
-                    return;
-                };
-                let is_here = |found: &&ResolvedColumn<'_>| found.is_of(listed.source);
-                let mut compared = self.columns.iter().filter(is_here);
-                let mut lists = self.listed.iter().filter(is_here);
-                let all_rows = self.rows_per_value(&listed).map(|it| it * rhs.len() as f64);
-                let is_selective = |found: &ResolvedColumn<'_>| {
-                    let both = self.rows_per_value(found).zip(all_rows);
-                    self.leads_index(found) && both.is_none_or(|(rows, all_rows)| rows <= all_rows)
-                };
-                let is_left = !self.is_key(&listed)
-                    && self.leads_index(&listed)
-                    && (compared.any(is_selective) || lists.any(|found| self.is_key(found)));
-                if is_left {
-                    let list = std::mem::replace(condition, Expr::Literal(Literal::Null));
-                    *condition = properties::not_indexed(list);
-                }
-            }
-            _ => {}
+    /// Whether a term is an IN list that should not find the rows of its table, because another condition is more selective.
+    fn has_better_condition(&self, term: &Expr) -> bool {
+        let Expr::InList {
+            lhs,
+            not: false,
+            rhs,
+        } = term
+        else {
+            return false;
+        };
+        let Some(listed) = self.scope.column(lhs).filter(|found| found.depth == 0) else {
+            return false;
+        };
+        let is_here = |found: &&ResolvedColumn<'_>| found.is_of(listed.source);
+        let mut compared = self.columns.iter().filter(is_here);
+        let mut lists = self.listed.iter().filter(is_here);
+        let all_rows = self.rows_per_value(&listed).map(|it| it * rhs.len() as f64);
+        let is_selective = |found: &ResolvedColumn<'_>| {
+            let both = self.rows_per_value(found).zip(all_rows);
+            self.leads_index(found) && both.is_none_or(|(rows, all_rows)| rows <= all_rows)
+        };
+        !self.is_key(&listed)
+            && self.leads_index(&listed)
+            && (compared.any(is_selective) || lists.any(|found| self.is_key(found)))
+    }
+
+    /// Like [`sort_afterwards`](Self::sort_afterwards), for the order of a window.
+    fn sort_window_afterwards(&self, window: &mut Window) {
+        let first = window.partition_by.first_mut();
+        if let Some(first) = first.or(window.order_by.first_mut().map(|term| &mut term.expr)) {
+            self.sort_afterwards(first, &[]);
         }
     }
 
     /// Keeps an index from providing the order that begins with `term`, if another index finds the rows.
     fn sort_afterwards(&self, term: &mut Expr, shown: &[ResultColumn]) {
-        let place = match term {
-            Expr::Literal(Literal::Numeric(place)) => place.parse::<usize>().ok(),
-            _ => None,
-        };
-        let shown = place.and_then(|place| shown.get(place.checked_sub(1)?));
-        let column = match shown {
+        let column = match clauses::numbered(term, shown) {
             Some(ResultColumn::Expr(expr, _)) => expr,
             Some(_) => return,
             None => &*term,
@@ -286,13 +240,7 @@ impl Compared<'_> {
         if self.has_hint && self.scope.sources.first().is_some_and(|it| leads.is_of(it)) {
             return false;
         }
-        let is_here = |found: &&ResolvedColumn<'_>| found.is_of(leads.source);
-        let mut compared: Vec<&str> = self
-            .columns
-            .iter()
-            .filter(is_here)
-            .map(ResolvedColumn::name)
-            .collect();
+        let mut compared = names_in(&self.columns, leads.source);
         let lead = leads.name();
         let column = table.get_column_by_name(lead).map(|(_, column)| column);
         let is_rowid = column.is_none_or(|column| column.is_rowid_alias());
@@ -305,16 +253,11 @@ impl Compared<'_> {
             return false;
         }
         if compared.is_empty() {
-            let mut others = self.columns.iter().filter(|found| !is_here(found));
+            let mut others = self.columns.iter().filter(|it| !it.is_of(leads.source));
             if !others.any(|found| self.leads_index(found)) {
                 return false;
             }
-            compared = self
-                .joined
-                .iter()
-                .filter(is_here)
-                .map(ResolvedColumn::name)
-                .collect();
+            compared = names_in(&self.joined, leads.source);
         }
         // Whether the first unconstrained column of an index is the leading sort column.
         let goes_on = |index: &Index| {
@@ -336,30 +279,8 @@ impl Compared<'_> {
     }
 }
 
-/// Applies the rule to the inline window definitions of expressions.
-struct Windows<'a>(&'a Compared<'a>);
-
-impl Visitor for Windows<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        if let Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } =
-            expr
-            && let FunctionTail {
-                over_clause: Some(over),
-                ..
-            } = filter_over
-            && let Over::Window(window) = &mut **over
-        {
-            let first = window.partition_by.first_mut().map(|term| &mut **term);
-            let sorted = window.order_by.first_mut().map(|term| &mut *term.expr);
-            if let Some(first) = first.or(sorted) {
-                self.0.sort_afterwards(first, &[]);
-            }
-        }
-        Ok(match expr {
-            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => Descend::No,
-            _ => Descend::Yes,
-        })
-    }
+/// Returns the names of those columns that belong to a table.
+fn names_in<'c>(columns: &'c [ResolvedColumn<'_>], table: &Source) -> Vec<&'c str> {
+    let own = columns.iter().filter(|it| it.is_of(table));
+    own.map(ResolvedColumn::name).collect()
 }

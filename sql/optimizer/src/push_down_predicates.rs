@@ -23,22 +23,27 @@
 //! must be [qualified](super::qualify_names).
 
 use ferrolite_sql_runtime::rule::Trace;
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, nothing};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
 use ferrolite_sql_syntax::ast::{chains, from_clause};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    CompoundOperator, Distinctness, Expr, FromClause, JoinConstraint, LikeOperator, Literal, Name,
-    OneSelect, Operator, Over, ResultColumn, Select, SelectBody, SelectTable,
+    CompoundOperator, Distinctness, Expr, FromClause, JoinConstraint, Literal, Name, OneSelect,
+    Operator, Over, ResultColumn, Select, SelectTable,
 };
 
 use super::affinity::{self, Kind, Tables, Values};
 use super::compounds::push_down_limit;
 use super::subquery_to_lateral;
 use super::value_ranges::Ranges;
+use crate::ast::clauses::{self, column};
+use crate::ast::visitors::{each_expr, each_expr_pruned, substitute};
+use crate::conditions::{conjuncts, conjuncts_of};
 use crate::flatten_subqueries::make_inner;
+use crate::search_queries::is_match;
 
 /// The maximum number of operators, names and values by which a condition may grow when it moves down one level.
 const MAX_GROWTH: usize = 2_000;
@@ -104,27 +109,15 @@ impl Visitor for PushDown<'_> {
 
     fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
         self.known.truncate(self.depths.pop().unwrap_or_default());
-        for one in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from), ..
-            } = one
-            {
-                subquery_to_lateral::correlate(self, from, None)?;
-            }
-        }
-        Ok(())
+        from_clause::froms(select)
+            .try_for_each(|from| subquery_to_lateral::correlate(self, from, None))
     }
 }
 
 impl PushDown<'_> {
     /// Returns whether all conditions of the query are now also evaluated inside its subqueries.
     fn one(&mut self, one: &mut OneSelect) -> Result<bool> {
-        let OneSelect::Select {
-            from: Some(from),
-            where_clause,
-            ..
-        } = one
-        else {
+        let Some((from, where_clause)) = clauses::from_mut(one) else {
             return Ok(false);
         };
         if properties::has_right(from) {
@@ -140,10 +133,7 @@ impl PushDown<'_> {
             return Ok(false);
         }
         self.known.extend(known.iter().cloned());
-        let is_subquery = |table: &SelectTable| matches!(table, SelectTable::Select { .. });
-        let mut tables =
-            std::iter::once(&*from.select).chain(from.joins.iter().map(|join| &*join.table));
-        if !tables.any(is_subquery) {
+        if !clauses::tables(from).any(|it| matches!(it.0, SelectTable::Select { .. })) {
             return Ok(false);
         }
         let mut has_moved = vec![false; known.len()];
@@ -168,9 +158,7 @@ impl PushDown<'_> {
                 None => &known,
                 Some(on) => {
                     if let Some(JoinConstraint::On(on)) = on {
-                        let mut on_parts = Vec::new();
-                        properties::parts(on, &mut on_parts);
-                        own = on_parts.into_iter().cloned().collect();
+                        own = conjuncts(on).into_iter().cloned().collect();
                     }
                     &own
                 }
@@ -214,17 +202,7 @@ impl PushDown<'_> {
             .iter()
             .zip(&has_moved)
             .filter_map(|(it, has_moved)| has_moved.then_some(it));
-        let matches: Vec<_> = moved
-            .filter(|it| {
-                matches!(
-                    it,
-                    Expr::Like {
-                        op: LikeOperator::Match,
-                        ..
-                    }
-                )
-            })
-            .collect();
+        let matches: Vec<_> = moved.filter(|it| is_match(it)).collect();
         if let Some(condition) = where_clause.take_if(|_| !matches.is_empty()) {
             let mut terms = chains::terms(*condition, Operator::And);
             terms.retain(|term| !matches.contains(&unwrapped(term)));
@@ -236,11 +214,7 @@ impl PushDown<'_> {
     /// Makes a query with contradictory conditions read nothing. The results of its subqueries are then irrelevant.
     fn make_empty(&mut self, from: &mut FromClause, condition: &mut Option<Box<Expr>>) {
         let add = |condition: &mut Option<Box<Expr>>| {
-            let mut parts = Vec::new();
-            if let Some(condition) = condition {
-                properties::parts(condition, &mut parts);
-            }
-            if !parts.contains(&&nothing()) {
+            if !conjuncts_of(condition.as_deref()).contains(&&nothing()) {
                 *condition = properties::both(Some(Box::new(nothing())), condition.take());
             }
         };
@@ -276,9 +250,7 @@ impl PushDown<'_> {
     /// Adds the [translated](Self::moved) condition to each arm of a subquery.
     pub(crate) fn put(&mut self, select: &mut Select, moved: Vec<Expr>) {
         for (part, condition) in properties::members(select).zip(moved) {
-            if let OneSelect::Select { where_clause, .. } = part {
-                *where_clause = properties::both(where_clause.take(), Some(Box::new(condition)));
-            }
+            clauses::add_condition(part, condition);
         }
         self.done += 1;
     }
@@ -294,38 +266,32 @@ impl PushDown<'_> {
         if select.limit.is_some() {
             return Ok(None);
         }
-        let SelectBody {
-            select: first,
-            compounds,
-        } = &mut select.body;
-        let is_all = compounds
-            .iter()
-            .all(|part| part.operator == CompoundOperator::UnionAll);
-        let Some(names) = names(first) else {
+        let mut operators = select.body.compounds.iter().map(|part| part.operator);
+        let is_all = operators.all(|it| it == CompoundOperator::UnionAll);
+        let Some(names) = names(&select.body.select) else {
             return Ok(None);
         };
-        let mut used = Used {
-            called,
-            columns: Vec::new(),
-            count: 0,
-        };
-        visit::expr(&mut condition.clone(), &Scope::of(self.schema), &mut used)?;
-        let uses = used.count;
-        let used: Option<Vec<usize>> = used
-            .columns
-            .iter()
-            .map(|column| names.iter().position(|name| name == column))
-            .collect();
-        let Some(used) = used else {
+        let scope = Scope::of(self.schema);
+        // The distinct columns of the subquery that the condition refers to, and the number of references to them.
+        let (mut referred, mut uses) = (Vec::<String>::new(), 0);
+        each_expr(&mut condition.clone(), &scope, |expr| {
+            if let Some(column) = column_of(called, expr) {
+                uses += 1;
+                if !referred.iter().any(|known| known == column) {
+                    referred.push(column.to_owned());
+                }
+            }
+        })?;
+        let position = |column| names.iter().position(|name| name == column);
+        let Some(used) = referred.iter().map(position).collect::<Option<Vec<_>>>() else {
             return Ok(None);
         };
         let values = Values::of(condition);
         let collates = self.look(condition)?.collates;
         let mut collation = None;
-        let mut inner = Vec::with_capacity(compounds.len() + 1);
+        let mut inner = Vec::with_capacity(select.body.compounds.len() + 1);
         let mut kinds = Vec::new();
-        let parts = compounds.iter_mut().map(|part| &mut part.select);
-        for part in std::iter::once(&mut *first).chain(parts) {
+        for part in properties::members(select) {
             let Some(mut columns) = self.columns(part, &used, is_all)? else {
                 return Ok(None);
             };
@@ -355,13 +321,10 @@ impl PushDown<'_> {
                 return Ok(None);
             }
             let mut moved = condition.clone();
-            let mut put = Substitute {
-                called,
-                names: &names,
-                used: &used,
-                columns: &columns,
-            };
-            visit::expr(&mut moved, &Scope::of(self.schema), &mut put)?;
+            substitute(&mut moved, &scope, |expr| {
+                let column = column_of(called, expr)?;
+                columns.get(referred.iter().position(|it| it == column)?)
+            })?;
             inner.push(moved);
         }
         let wanted: Vec<Option<Kind>> = match kind {
@@ -383,9 +346,7 @@ impl PushDown<'_> {
         used: &[usize],
         is_all: bool,
     ) -> Result<Option<Vec<Expr>>> {
-        let mut windows = Windows::default();
-        let scope = Scope::of(self.schema);
-        properties::each(part, &mut |expr, _| visit::expr(expr, &scope, &mut windows))?;
+        let windows = windows(part, &Scope::of(self.schema))?;
         let OneSelect::Select {
             distinctness,
             columns,
@@ -409,17 +370,11 @@ impl PushDown<'_> {
         // The columns must be among the terms of each grouping.
         let mut wholes: Vec<Vec<Expr>> = Vec::new();
         if let Some(group_by) = group_by {
-            wholes.push(
-                group_by
-                    .exprs
-                    .iter()
-                    .filter_map(|term| place(term))
-                    .collect(),
-            );
+            wholes.push(group_by.exprs.iter().filter_map(|it| place(it)).collect());
         } else if look.aggregates {
             return Ok(None);
         }
-        for over in windows.0 {
+        for over in windows {
             let window = match over {
                 Over::Window(window) => window,
                 Over::Name(name) => {
@@ -462,13 +417,6 @@ impl PushDown<'_> {
     }
 }
 
-pub(crate) fn column(column: &ResultColumn) -> Option<&Expr> {
-    match column {
-        ResultColumn::Expr(expr, _) => Some(expr),
-        ResultColumn::Star | ResultColumn::TableStar(_) => None,
-    }
-}
-
 /// The names of a subquery's columns.
 pub(crate) fn names(one: &OneSelect) -> Option<Vec<String>> {
     let OneSelect::Select { columns, .. } = one else {
@@ -481,77 +429,26 @@ pub(crate) fn names(one: &OneSelect) -> Option<Vec<String>> {
     columns.iter().map(name).collect()
 }
 
-/// Collects the distinct columns of a subquery that a condition refers to.
-struct Used<'c> {
-    called: &'c str,
-    columns: Vec<String>,
-    /// The number of references to them.
-    count: usize,
+/// Returns the name of the column that an expression refers to, if that belongs to the table `called`.
+fn column_of<'e>(called: &str, expr: &'e Expr) -> Option<&'e str> {
+    match expr {
+        Expr::Qualified(table, column) if table.as_str() == called => Some(column.as_str()),
+        _ => None,
+    }
 }
 
-impl Visitor for Used<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        if let Expr::Qualified(table, column) = expr
-            && table.as_str() == self.called
-        {
-            self.count += 1;
-            if !self.columns.iter().any(|known| known == column.as_str()) {
-                self.columns.push(column.as_str().to_owned());
+/// Returns the windows of a query, without those of its subqueries.
+fn windows(one: &mut OneSelect, scope: &Scope<'_>) -> Result<Vec<Over>> {
+    let mut found = Vec::new();
+    properties::each(one, &mut |expr, _| {
+        each_expr_pruned(expr, scope, |expr| {
+            let over = contents::call(expr).and_then(|(.., tail)| tail.over_clause.as_deref());
+            found.extend(over.cloned());
+            match expr {
+                Expr::Subquery(_) | Expr::Exists(_) => Descend::No,
+                _ => Descend::Yes,
             }
-        }
-        Ok(Descend::Yes)
-    }
-}
-
-/// Collects the windows of a query, without those of its subqueries.
-#[derive(Default)]
-struct Windows(Vec<Over>);
-
-impl Visitor for Windows {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } => {
-                let over = filter_over.over_clause.as_deref();
-                self.0.extend(over.cloned());
-                Ok(Descend::Yes)
-            }
-            Expr::Subquery(_) | Expr::Exists(_) => Ok(Descend::No),
-            _ => Ok(Descend::Yes),
-        }
-    }
-}
-
-/// Replaces references to a subquery's columns with their expressions.
-struct Substitute<'c> {
-    called: &'c str,
-    names: &'c [String],
-    used: &'c [usize],
-    columns: &'c [Expr],
-}
-
-impl Visitor for Substitute<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        let Expr::Qualified(table, column) = expr else {
-            return Ok(Descend::Yes);
-        };
-        if table.as_str() != self.called {
-            return Ok(Descend::No);
-        }
-        let mut columns = self.used.iter().zip(self.columns);
-        let is_it = |at: &usize| {
-            self.names
-                .get(*at)
-                .is_some_and(|name| name == column.as_str())
-        };
-        if let Some((_, meaning)) = columns.find(|(at, _)| is_it(at)) {
-            *expr = *properties::bracketed(meaning.clone());
-        }
-        Ok(Descend::No)
-    }
+        })
+    })?;
+    Ok(found)
 }

@@ -26,8 +26,10 @@ use turso_parser::ast::{
 };
 
 use super::affinity::Tables;
-use super::push_down_predicates::{column, names};
-use super::subqueries::build::number;
+use super::push_down_predicates::names;
+use crate::ast::build::{derived, number};
+use crate::ast::clauses::{self, column};
+use crate::ast::visitors::each_expr;
 
 /// The maximum number of arms.
 const MAX_ARMS: usize = 8;
@@ -144,27 +146,24 @@ fn parts_of(
     let Some((at, called)) = compound(one) else {
         return Ok(None);
     };
-    let mut compared = Compared {
-        called: called.clone(),
-        tables,
-        is_alike: true,
-        has_subquery: false,
-    };
+    // The columns of the compound query must compare in the same way in all arms.
+    let (mut is_alike, mut has_subquery) = (true, false);
     let scope = Scope::of(schema);
-    properties::each(one, &mut |expr, place| {
-        match (place, &*expr) {
-            // A plain result column is not compared with anything.
-            (Clause::Shown, Expr::Qualified(..)) => Ok(()),
-            _ => visit::expr(expr, &scope, &mut compared),
-        }
+    properties::each(one, &mut |expr, place| match (place, &*expr) {
+        // A plain result column is not compared with anything.
+        (Clause::Shown, Expr::Qualified(..)) => Ok(()),
+        _ => each_expr(expr, &scope, |expr| match &*expr {
+            Expr::Qualified(table, _) if *table == called => is_alike &= tables.is_binary(expr),
+            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => has_subquery = true,
+            _ => {}
+        }),
     })?;
-    let is_join =
-        matches!(one, OneSelect::Select { from: Some(from), .. } if !from.joins.is_empty());
-    let applies = match compared.has_subquery {
+    let is_join = clauses::from(one).is_some_and(|from| !from.joins.is_empty());
+    let applies = match has_subquery {
         true => is_sorted,
         false => is_join,
     };
-    if !compared.is_alike || !applies {
+    if !is_alike || !applies {
         return Ok(None);
     }
     let Some(mut parts) = take_parts(one, at) else {
@@ -183,21 +182,14 @@ fn parts_of(
     for part in parts.drain(..) {
         let mut whole = one.clone();
         if let Some(table) = table(&mut whole, at) {
-            *table = SelectTable::Select {
-                select: part,
-                alias: Some(As::As(called.clone())),
-                lateral: false,
-            };
+            *table = derived(part, Some(called.clone()));
         }
         // Table names must be unique within a statement.
         let mut renamed = Renamed {
             names: Vec::new(),
             named,
         };
-        if let OneSelect::Select {
-            from: Some(from), ..
-        } = &mut whole
-        {
+        if let Some((from, _)) = clauses::from_mut(&mut whole) {
             renamed.add(from);
         }
         properties::each(&mut whole, &mut |expr, _| {
@@ -210,28 +202,15 @@ fn parts_of(
 
 /// Returns the position and name of the compound subquery in a query's FROM clause.
 fn compound(one: &OneSelect) -> Option<(usize, Name)> {
-    let OneSelect::Select {
-        from: Some(from), ..
-    } = one
-    else {
-        return None;
-    };
-    let joined = from
-        .joins
-        .iter()
-        .map(|join| (&*join.table, properties::is_left(join.operator)));
     let mut found = None;
-    for (at, (table, is_left)) in std::iter::once((&*from.select, false))
-        .chain(joined)
-        .enumerate()
-    {
+    for (at, (table, operator)) in clauses::tables(clauses::from(one)?).enumerate() {
         match table {
             SelectTable::Table(..) => {}
             SelectTable::Select {
                 select,
                 alias: Some(alias),
                 ..
-            } if !is_left && found.is_none() && is_union_all(select) => {
+            } if !properties::is_left(operator) && found.is_none() && is_union_all(select) => {
                 found = Some((at, alias.name().clone()));
             }
             _ => return None,
@@ -242,28 +221,18 @@ fn compound(one: &OneSelect) -> Option<(usize, Name)> {
 
 fn is_union_all(select: &Select) -> bool {
     let compounds = &select.body.compounds;
-    let has_from = |one: &OneSelect| matches!(one, OneSelect::Select { from: Some(_), .. });
+    let mut operators = compounds.iter().map(|it| it.operator);
     !compounds.is_empty()
         && compounds.len() < MAX_ARMS
         && select.with.is_none()
         && select.limit.is_none()
-        && has_from(&select.body.select)
-        && compounds
-            .iter()
-            .all(|part| part.operator == CompoundOperator::UnionAll && has_from(&part.select))
+        && clauses::arms(select).all(|it| clauses::from(it).is_some())
+        && operators.all(|it| it == CompoundOperator::UnionAll)
 }
 
 fn table(one: &mut OneSelect, at: usize) -> Option<&mut SelectTable> {
-    let OneSelect::Select {
-        from: Some(from), ..
-    } = one
-    else {
-        return None;
-    };
-    match at.checked_sub(1) {
-        None => Some(&mut from.select),
-        Some(at) => from.joins.get_mut(at).map(|join| &mut *join.table),
-    }
+    let (from, _) = clauses::from_mut(one)?;
+    properties::tables(from).nth(at).map(|(table, _)| table)
 }
 
 /// Returns the arms of a compound query, each as a query with the column names of the first.
@@ -272,44 +241,15 @@ fn take_parts(one: &mut OneSelect, at: usize) -> Option<Vec<Select>> {
         return None;
     };
     let names = names(&select.body.select)?;
-    let body = select.body.clone();
-    let others = body.compounds.into_iter().map(|part| part.select);
-    let parts = std::iter::once(body.select).chain(others);
-    let parts = parts.map(|mut part| {
-        if let OneSelect::Select { columns, .. } = &mut part {
-            for (column, name) in columns.iter_mut().zip(&names) {
-                if let ResultColumn::Expr(_, alias) = column {
-                    *alias = Some(As::As(Name::exact(name.clone())));
-                }
+    let parts = clauses::arms(select).cloned().map(|mut part| {
+        for (column, name) in clauses::columns_mut(&mut part).iter_mut().zip(&names) {
+            if let ResultColumn::Expr(_, alias) = column {
+                *alias = Some(As::As(Name::exact(name.clone())));
             }
         }
         properties::alone(part)
     });
     Some(parts.collect())
-}
-
-/// Checks that the compound query's columns compare in the same way in all arms, and that nothing else prevents the
-/// rewrite.
-struct Compared<'t> {
-    called: Name,
-    tables: &'t Tables,
-    is_alike: bool,
-    has_subquery: bool,
-}
-
-impl Visitor for Compared<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            Expr::Qualified(table, _) if *table == self.called => {
-                self.is_alike &= self.tables.is_binary(expr)
-            }
-            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => self.has_subquery = true,
-            _ => {}
-        }
-        Ok(Descend::Yes)
-    }
 }
 
 /// Gives the tables of a query and of its subqueries new names.

@@ -31,7 +31,7 @@ use turso_parser::ast::{
 };
 
 use super::flatten_subqueries::is_position;
-use super::push_down_predicates::column;
+use crate::ast::clauses::column;
 use inline_ctes::Definition;
 
 /// A scope of the names as they were written. Each of its tables has a [new name](Source::new_name).
@@ -155,26 +155,16 @@ impl Names<'_> {
             ..
         } = query;
         let is_single = body.compounds.is_empty();
-        if !is_single {
-            for term in &mut *order_by {
-                expression_to_position(&mut term.expr, &body.select);
-            }
-        }
-        if !is_single && matches!(shown, ColumnNaming::Unique([_, ..])) {
-            for term in &mut *order_by {
+        for term in order_by.iter_mut().filter(|_| !is_single) {
+            expression_to_position(&mut term.expr, &body.select);
+            if matches!(shown, ColumnNaming::Unique([_, ..])) {
                 name_to_position(&mut term.expr, &body.select)?;
             }
         }
-        let mut none = Vec::new();
-        let sorted = if is_single { &mut *order_by } else { &mut none };
+        let sorted: &mut [_] = if is_single { order_by } else { &mut [] };
         let columns = self.one(&mut body.select, sorted, &frame, shown)?;
         for part in &mut body.compounds {
-            self.one(
-                &mut part.select,
-                &mut Vec::new(),
-                &frame,
-                ColumnNaming::AsWritten,
-            )?;
+            self.one(&mut part.select, &mut [], &frame, ColumnNaming::AsWritten)?;
         }
         if !is_single {
             // ORDER BY refers to result columns, which keep their names.
@@ -200,7 +190,7 @@ impl Names<'_> {
     fn one(
         &mut self,
         one: &mut OneSelect,
-        order_by: &mut Vec<SortedColumn>,
+        order_by: &mut [SortedColumn],
         outer: &RenamingScope<'_>,
         shown: ColumnNaming<'_>,
     ) -> Result<Vec<String>> {

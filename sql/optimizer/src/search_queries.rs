@@ -28,12 +28,14 @@ use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use ferrolite_sql_syntax::ast::{from_clause, properties};
 use ferrolite_sql_syntax::expansion::Measured;
 use turso_parser::ast::{
-    Expr, FromClause, LikeOperator, Literal, Name, OneSelect, ResultColumn, Select, SelectTable,
+    Expr, FromClause, LikeOperator, Literal, OneSelect, ResultColumn, Select, SelectTable,
     SortedColumn, Stmt, UnaryOperator, Update,
 };
 
 use super::qualify_names;
 use super::subqueries::subqueries_of_changes;
+use crate::ast::clauses::scope_of;
+use crate::ast::visitors::each_query;
 use join::Join;
 
 /// Returns whether a table in FROM is a full-text or spatial table.
@@ -48,22 +50,19 @@ fn has_searched(from: &mut FromClause, scope: &Scope<'_>) -> bool {
     found
 }
 
+/// Returns whether an expression is MATCH or NOT MATCH.
+pub(crate) fn is_match(expr: &Expr) -> bool {
+    matches!(expr, Expr::Like { op, .. } if *op == LikeOperator::Match)
+}
+
 /// Returns whether an expression needs this rule even without a virtual table in the statement.
 pub(crate) fn may_apply(expr: &Expr) -> bool {
-    matches!(
-        expr,
-        Expr::Like {
-            op: LikeOperator::Match,
-            ..
-        }
-    ) || calls::is_check(expr)
+    is_match(expr) || calls::is_check(expr)
 }
 
 /// Runs the optimizer although it is off, if a MATCH reaches its table only once a subquery is flattened.
 pub(crate) fn flatten(stmt: &mut Stmt, scope: &Scope<'_>, measured: Measured) -> Result {
-    let mut found = match_spellings::IndirectMatch(false);
-    visit::statement(stmt, scope, &mut found)?;
-    if !found.0 || temporary::hides_tables(scope.schema) {
+    if !match_spellings::has_indirect_match(stmt, scope)? || temporary::hides_tables(scope.schema) {
         return Ok(());
     }
     match subqueries_of_changes::may_apply(stmt) {
@@ -73,9 +72,7 @@ pub(crate) fn flatten(stmt: &mut Stmt, scope: &Scope<'_>, measured: Measured) ->
 }
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    let mut merges = MergesColumns(false);
-    visit::statement(stmt, scope, &mut merges)?;
-    if merges.0 {
+    if merges_columns(stmt, scope)? {
         // This turns USING into ON, without which the tables keep their written order.
         let mut qualified = stmt.clone();
         if qualify_names::name(&mut qualified, scope).is_ok() {
@@ -88,18 +85,16 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     visit::statement(stmt, scope, &mut Planner)
 }
 
-/// Finds a join of a virtual table that has USING or NATURAL.
-struct MergesColumns(bool);
-
-impl Visitor for MergesColumns {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+/// Returns whether a join of a virtual table has USING or NATURAL.
+fn merges_columns(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
+    let mut found = false;
+    each_query(stmt, scope, |select| {
         for from in from_clause::froms(select) {
-            self.0 |= properties::all_parts(from, None).is_none() && has_searched(from, outer);
+            found |= properties::all_parts(from, None).is_none() && has_searched(from, scope);
         }
         Ok(())
-    }
+    })?;
+    Ok(found)
 }
 
 struct Planner;
@@ -160,8 +155,7 @@ fn plan_select(one: &mut OneSelect, order_by: &mut Vec<SortedColumn>, outer: &Sc
     }
     normalize::remove_parentheses(from);
     let written = columns.clone();
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
+    let mut scope = scope_of(from, outer);
     scope.add_aliases(&written);
     let mut join = Join::new(from, &scope);
     let expanded = expand_stars(&written, &scope);
@@ -257,11 +251,4 @@ fn push_count(columns: &mut [ResultColumn], join: &mut Join<'_>) {
 /// Builds a string literal from a word without quotes.
 fn string(word: &str) -> Expr {
     Expr::Literal(Literal::String(format!("'{word}'")))
-}
-
-fn qualified(table: &str, column: &str) -> Expr {
-    Expr::Qualified(
-        Name::exact(table.to_owned()),
-        Name::exact(column.to_owned()),
-    )
 }

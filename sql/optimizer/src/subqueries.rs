@@ -1,7 +1,6 @@
 //! Optimizations of subqueries and aggregates that need only a few rows.
 
 pub(crate) mod adjacent_duplicates;
-pub(crate) mod build;
 pub(crate) mod columns;
 pub(crate) mod in_existing_index;
 pub(crate) mod in_to_exists;

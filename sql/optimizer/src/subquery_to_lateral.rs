@@ -27,10 +27,12 @@ use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    CompoundOperator, Expr, FromClause, JoinConstraint, OneSelect, Operator, Select, SelectTable,
+    CompoundOperator, Expr, FromClause, JoinConstraint, Operator, Select, SelectTable,
 };
 
 use super::push_down_predicates::PushDown;
+use crate::ast::clauses;
+use crate::conditions::{conjuncts, own_side};
 
 /// Runs within predicate pushdown and join ordering, for each subquery and condition that they select.
 pub(crate) const RULE: Rule<Subquery<'static>> = Rule {
@@ -72,7 +74,7 @@ pub(crate) fn correlate(
     }
     let name = |table: &SelectTable| properties::called(table).map(|name| name.as_str().to_owned());
     let mut left: Vec<String> = name(&from.select).into_iter().collect();
-    let tables = properties::tables(from);
+    let tables = clauses::tables(from);
     let selective: Vec<String> = tables
         .filter_map(|(table, _)| name(table).filter(|_| !has_composite_groups(table)))
         .collect();
@@ -97,9 +99,7 @@ pub(crate) fn correlate(
                 None => is_of_tables(select, push.schema)?,
             }
         {
-            let mut parts = Vec::new();
-            properties::parts(on, &mut parts);
-            for condition in parts {
+            for condition in conjuncts(on) {
                 if is_about_left(condition, &left)
                     && may_correlate(push, select, called, condition)?
                 {
@@ -120,15 +120,8 @@ pub(crate) fn may_correlate(
     called: &str,
     condition: &Expr,
 ) -> Result<bool> {
-    let Some((one @ Expr::Qualified(left, _), other @ Expr::Qualified(right, _))) =
-        properties::sides(condition)
-    else {
+    let Some((own, given)) = own_side(condition, called) else {
         return Ok(false);
-    };
-    let (own, given) = match (left.as_str() == called, right.as_str() == called) {
-        (true, false) => (one, other),
-        (false, true) => (other, one),
-        _ => return Ok(false),
     };
     let tables = push.tables;
     let is_alike = tables.compare_equally(own, given)
@@ -192,13 +185,12 @@ fn is_about_left(condition: &Expr, left: &[String]) -> bool {
 }
 
 /// Whether a subquery groups by several columns. One value of one of them, such as a year, may leave many rows.
-fn has_composite_groups(table: &mut SelectTable) -> bool {
+fn has_composite_groups(table: &SelectTable) -> bool {
     let SelectTable::Select { select, .. } = table else {
         return false;
     };
-    properties::members(select).any(
-        |one| matches!(one, OneSelect::Select { group_by: Some(groups), .. } if groups.exprs.len() > 1),
-    )
+    let mut groups = clauses::arms(select).filter_map(clauses::group_by);
+    groups.any(|it| it.exprs.len() > 1)
 }
 
 /// Whether a known condition leaves few rows of these tables, because it fixes the value of a column.
@@ -255,10 +247,7 @@ fn finds(push: &PushDown<'_>, query: &mut Select, called: &str, condition: &Expr
         return Ok(false);
     };
     for (part, condition) in properties::members(query).zip(&moved) {
-        let OneSelect::Select {
-            from: Some(from), ..
-        } = part
-        else {
+        let Some((from, _)) = clauses::from_mut(part) else {
             return Ok(false);
         };
         if properties::has_right(from) {

@@ -24,11 +24,13 @@ mod stream;
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::instructions;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::scope::aliased_in;
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{Expr, Literal, ResultColumn};
 
 use super::index_order::partial_sort::Exit;
+use crate::ast::clauses;
 use emit::Emitter;
 use flow::Flow;
 use sort::Sort;
@@ -80,19 +82,10 @@ pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
 
 /// Resolves a term of ORDER BY that is a column position or a result alias. Any other term is returned unchanged.
 pub(crate) fn shown<'e>(term: &'e Expr, columns: &'e [ResultColumn]) -> Option<&'e Expr> {
-    let of = |column: &'e ResultColumn| match column {
-        ResultColumn::Expr(expr, _) => Some(&**expr),
-        ResultColumn::Star | ResultColumn::TableStar(_) => None,
-    };
     match term {
         Expr::Literal(Literal::Numeric(place)) => {
-            let place: usize = place.parse().ok()?;
-            let before = columns.get(..place)?;
-            before
-                .iter()
-                .all(|column| of(column).is_some())
-                .then_some(())?;
-            of(before.last()?)
+            let before = columns.get(..place.parse::<usize>().ok()?)?;
+            clauses::column(before.last()?).filter(|_| !contents::has_star(before))
         }
         Expr::Id(name) => aliased_in(columns, name.as_str()).or(Some(term)),
         term => Some(term),

@@ -8,7 +8,7 @@
 //! program is edited to note the first row, and to treat the other table as empty without one. The engine uses no hash
 //! join where the unmatched rows of that table are part of the result.
 
-use ferrolite_sql_bytecode::instructions::{integer, numbered};
+use ferrolite_sql_bytecode::instructions::{if_null, integer, numbered};
 use ferrolite_sql_bytecode::{BranchOffset, Insn, PreparedProgram, programs};
 use ferrolite_sql_syntax::ast::visit::Result;
 
@@ -50,11 +50,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         for at in join.builds {
             programs::insert_before(program, at, [integer(1, has_rows)])?;
         }
-        let skip = Insn::IsNull {
-            reg: has_rows,
-            target_pc: join.exit,
-        };
-        programs::insert_before(program, join.scan, [skip])?;
+        programs::insert_before(program, join.scan, [if_null(has_rows, join.exit)])?;
     }
     Ok(())
 }

@@ -12,19 +12,20 @@
 //! or sorts by its second column.
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::patterns::{self, is_literal_or_parameter};
-use ferrolite_sql_syntax::ast::properties::{self};
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use limbo_core::schema::{Index, IndexColumn, Schema, Table};
-use turso_parser::ast::{
-    Expr, OneSelect, Operator, QualifiedName, Select, SelectTable, Stmt, Update,
-};
+use turso_parser::ast::{Expr, Operator, QualifiedName, Select, Stmt};
 
 use super::{first_sorted, is_flag, statistics};
-use crate::conditions::each_filter;
+use crate::ast::clauses;
+use crate::ast::visitors::each_expr;
+use crate::conditions::{conjuncts, conjuncts_of, each_filter};
 
 /// SQLite's estimate for the width of a text or blob, in units of a number.
 const TEXT_WIDTH: u32 = 5;
@@ -40,34 +41,17 @@ pub(crate) fn width(index: &Index, table: &Table) -> u32 {
 }
 
 /// Whether a query has an arm to which the rule may apply.
-pub(crate) fn may_apply(select: &mut Select, schema: &Schema) -> bool {
-    properties::members(select).any(|one| match one {
-        OneSelect::Select {
-            from: Some(from),
-            where_clause: Some(condition),
-            ..
-        } if from.joins.is_empty() => {
-            matches!(&*from.select, SelectTable::Table(table, _, None) if has_rivals(table, condition, schema))
-        }
-        _ => false,
+pub(crate) fn may_apply(select: &Select, schema: &Schema) -> bool {
+    let mut arms = clauses::arms(select).filter_map(clauses::filtered);
+    arms.any(|(from, condition)| {
+        matches!(clauses::only_table(from), Some((table, None)) if has_rivals(table, condition, schema))
     })
 }
 
 /// Whether the rule may apply to the table that an UPDATE or DELETE changes.
 pub(crate) fn may_apply_to_target(stmt: &Stmt, schema: &Schema) -> bool {
-    match stmt {
-        Stmt::Update(Update {
-            tbl_name,
-            where_clause: Some(condition),
-            ..
-        })
-        | Stmt::Delete {
-            tbl_name,
-            where_clause: Some(condition),
-            ..
-        } => has_rivals(tbl_name, condition, schema),
-        _ => false,
-    }
+    let target = clauses::filtered_target(stmt);
+    target.is_some_and(|(table, condition)| has_rivals(table, condition, schema))
 }
 
 /// Whether equalities name the first columns of several indexes, of which none is unique.
@@ -75,8 +59,7 @@ fn has_rivals(table: &QualifiedName, condition: &Expr, schema: &Schema) -> bool 
     if !matches!(unwrapped(condition), Expr::Binary(_, Operator::And, _)) {
         return false;
     }
-    let mut parts = Vec::new();
-    properties::parts(condition, &mut parts);
+    let parts = conjuncts(condition);
     let is_compared = |key: &IndexColumn| {
         let sides = parts.iter().filter_map(|part| properties::sides(part));
         let mut names = sides.flat_map(<[_; 2]>::from).filter_map(column_name);
@@ -116,7 +99,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         }
         let mut names = sorted.0.clone();
         for term in terms.iter_mut() {
-            visit::expr(term, scope, &mut names)?;
+            each_expr(term, scope, |it| names.add(it))?;
         }
         let searches: Vec<_> = terms
             .iter()
@@ -164,10 +147,7 @@ fn search(term: &Expr, table: &Table, scope: &Scope<'_>, names: &Names) -> Optio
     for index in scope.schema.get_indices(MAIN, table.get_name()) {
         let mut keys = index.columns.iter();
         let first = keys.next()?;
-        let mut predicate = Vec::new();
-        if let Some(condition) = &index.where_clause {
-            properties::parts(condition, &mut predicate);
-        }
+        let predicate = conjuncts_of(index.where_clause.as_deref());
         is_kept |= predicate.iter().any(|it| is_same(it, term));
         if !first.name.eq_ignore_ascii_case(column.name()) {
             is_kept |= keys.any(|key| key.name.eq_ignore_ascii_case(column.name()));
@@ -195,17 +175,14 @@ impl Visitor for SortKeys {
         if patterns::extreme(expr).is_none() {
             return Ok(Descend::Yes);
         }
-        visit::expr(expr, scope, &mut self.0).map(|()| Descend::No)
+        each_expr(expr, scope, |it| self.0.add(it)).map(|()| Descend::No)
     }
 
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for (one, order_by) in properties::sorted_members(select) {
-            let order_by = order_by.map_or(&[][..], |it| it.as_slice());
-            self.0.0.extend(
-                first_sorted(one, order_by)
-                    .and_then(column_name)
-                    .map(str::to_owned),
-            );
+        for (one, order_by) in contents::arms(select) {
+            if let Some(first) = first_sorted(one, order_by) {
+                self.0.add(first);
+            }
         }
         Ok(())
     }
@@ -216,16 +193,11 @@ impl Visitor for SortKeys {
 struct Names(Vec<String>);
 
 impl Names {
+    fn add(&mut self, expr: &Expr) {
+        self.0.extend(column_name(expr).map(str::to_owned));
+    }
+
     fn has(&self, column: &str) -> bool {
         self.0.iter().any(|name| name.eq_ignore_ascii_case(column))
-    }
-}
-
-impl Visitor for Names {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.0.extend(column_name(expr).map(str::to_owned));
-        Ok(Descend::Yes)
     }
 }

@@ -7,7 +7,7 @@
 //! The engine seeks each rowid that the indexes have found, which reads a page of the table for each. SQLite defers that
 //! until a column is needed. The program is edited to keep the rowid in a register instead of the cursor.
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::instructions::{copy, numbered, set_null};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, programs};
 use ferrolite_sql_syntax::ast::visit::Result;
 
@@ -56,19 +56,11 @@ fn positioned_cursor(instruction: &Insn) -> Option<usize> {
 pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
     for (seek, cursor) in seeks(program).collect::<Vec<_>>() {
         let rowid = programs::allocate(program, 1);
-        let copy = |src_reg, dst_reg| Insn::Copy {
-            src_reg,
-            dst_reg,
-            extra_amount: 0,
-        };
         let edits = numbered(program).filter_map(|(at, instruction)| {
             let replacement = match *instruction {
-                Insn::SeekRowid { src_reg, .. } if at == seek => copy(src_reg, rowid),
-                Insn::RowId { cursor_id, dest } if cursor_id == cursor => copy(rowid, dest),
-                Insn::NullRow { cursor_id } if cursor_id == cursor => Insn::Null {
-                    dest: rowid,
-                    dest_end: None,
-                },
+                Insn::SeekRowid { src_reg, .. } if at == seek => copy(src_reg, rowid, 1),
+                Insn::RowId { cursor_id, dest } if cursor_id == cursor => copy(rowid, dest, 1),
+                Insn::NullRow { cursor_id } if cursor_id == cursor => set_null(rowid),
                 _ => return None,
             };
             Some((at, replacement))

@@ -17,8 +17,8 @@ use super::columns::{self, Key};
 use super::merge_compound;
 use super::nesting::{self, unlimited};
 use crate::affinity::Tables;
-use crate::push_down_predicates::column;
-use crate::subqueries::build::limit;
+use crate::ast::build::limit;
+use crate::ast::clauses::{self, column};
 
 /// A row passes through up to one merge for each arm.
 const MAX_MERGED_ARMS: usize = 16;
@@ -81,8 +81,7 @@ impl<'t> Arms<'t> {
         let in_set = arms_through(|it| it != CompoundOperator::UnionAll);
         let filtered =
             arms_through(|it| matches!(it, CompoundOperator::Intersect | CompoundOperator::Except));
-        let selects =
-            std::iter::once(&compound.body.select).chain(others.iter().map(|it| &it.select));
+        let selects = clauses::arms(compound);
         let arms = selects.clone().enumerate().map(|(nth, select)| Arm {
             is_in_set: nth < in_set,
             is_movable: true,
@@ -92,9 +91,7 @@ impl<'t> Arms<'t> {
                 && has_table(select),
             collations: Vec::new(),
         });
-        let OneSelect::Select { columns: first, .. } = &compound.body.select else {
-            return None;
-        };
+        let first = clauses::columns(&compound.body.select);
         let names = first.iter().map(|it| columns::shown_name(it, tables));
         let mut plan = Self {
             tables,
@@ -182,12 +179,8 @@ impl<'t> Arms<'t> {
     /// Returns the query that sorts and limits one arm.
     fn sorted(&self, mut select: OneSelect, arm: &Arm) -> Select {
         let values = results(&select);
-        let own = match &select {
-            OneSelect::Select {
-                from: Some(from), ..
-            } if from.joins.is_empty() => properties::called(&from.select),
-            _ => None,
-        };
+        let from = clauses::from(&select).filter(|it| it.joins.is_empty());
+        let own = from.and_then(|it| properties::called(&it.select));
         let is_unique = |it: &Expr| {
             matches!(it, Expr::Qualified(table, _) if Some(table) == own)
                 && columns::is_rowid(it, self.tables)
@@ -237,13 +230,8 @@ fn has_table(arm: &OneSelect) -> bool {
 
 /// Returns the expressions of the result columns.
 fn results(arm: &OneSelect) -> Vec<&Expr> {
-    match arm {
-        OneSelect::Select { columns, .. } => {
-            let exprs = columns.iter().filter_map(column);
-            exprs.map(row_values::unwrapped).collect()
-        }
-        OneSelect::Values(_) => Vec::new(),
-    }
+    let exprs = clauses::columns(arm).iter().filter_map(column);
+    exprs.map(row_values::unwrapped).collect()
 }
 
 /// Whether a compound query sorts by a key as a query that reads it does. The reader takes the collation from the first

@@ -7,7 +7,8 @@ use turso_parser::ast::{
 };
 
 use crate::affinity::Tables;
-use crate::subqueries::build::number;
+use crate::ast::build::number;
+use crate::ast::clauses;
 
 /// A term of ORDER BY.
 #[derive(Clone)]
@@ -71,9 +72,7 @@ pub(super) fn own_keys(compound: &Select, tables: &Tables) -> Option<Vec<Key>> {
 
 /// Returns the index of the result column that has a name. An alias takes precedence.
 pub(super) fn position(name: &Name, arm: &OneSelect, tables: &Tables) -> Option<usize> {
-    let OneSelect::Select { columns, .. } = arm else {
-        return None;
-    };
+    let columns = clauses::columns(arm);
     let is_named = |column: &ResultColumn| {
         let shown = shown_name(column, tables);
         shown.is_some_and(|it| it.as_str().eq_ignore_ascii_case(name.as_str()))

@@ -6,24 +6,21 @@ use turso_parser::ast::{
     As, Expr, Literal, Name, OneSelect, Operator, ResultColumn, Select, UnaryOperator,
 };
 
-use crate::subqueries::build::{number, subquery};
+use crate::ast::build::{number, subquery};
+use crate::ast::clauses;
 
 /// Builds the arm at position `nth`, which returns the rows of `query` with these column names.
 pub(super) fn nest(mut query: Select, nth: usize, names: &[Name]) -> OneSelect {
     let table = Name::exact(format!("part:{nth}"));
     let mut outer = Vec::new();
-    if let OneSelect::Select { columns, .. } = &mut query.body.select {
-        for (at, (column, name)) in columns.iter_mut().zip(names).enumerate() {
-            if let ResultColumn::Expr(expr, alias) = column {
-                let inner = Name::exact(format!("column:{at}"));
-                let value = Expr::Qualified(table.clone(), inner.clone());
-                let value = with_type_of(expr, value.clone()).unwrap_or(value);
-                outer.push(ResultColumn::Expr(
-                    Box::new(value),
-                    Some(As::As(name.clone())),
-                ));
-                *alias = Some(As::As(inner));
-            }
+    let columns = clauses::columns_mut(&mut query.body.select);
+    for (at, (column, name)) in columns.iter_mut().zip(names).enumerate() {
+        if let ResultColumn::Expr(expr, alias) = column {
+            let inner = Name::exact(format!("column:{at}"));
+            let value = Expr::Qualified(table.clone(), inner.clone());
+            let value = Box::new(with_type_of(expr, value.clone()).unwrap_or(value));
+            outer.push(ResultColumn::Expr(value, Some(As::As(name.clone()))));
+            *alias = Some(As::As(inner));
         }
     }
     properties::plain(outer, Some(subquery(query, Some(table))))
@@ -52,26 +49,14 @@ fn with_type_of(expr: &Expr, column: Expr) -> Option<Expr> {
         ),
         Expr::Cast { type_name, .. } => Expr::cast(column, type_name.clone()),
         other if has_affinity(other) => column,
-        other => match computed_values(other)? {
-            Values {
-                numbers: true,
-                strings: false,
-            } => Expr::Binary(Box::new(column), Operator::Multiply, number(1)),
-            Values {
-                numbers: false,
-                strings: true,
-            } => {
-                let empty = Box::new(Expr::Literal(Literal::String("''".to_owned())));
-                Expr::Binary(Box::new(column), Operator::Concat, empty)
+        other => match computed_values(other).map(|it| (it.numbers, it.strings))? {
+            (true, false) => Expr::binary(column, Operator::Multiply, *number(1)),
+            (false, true) => {
+                let empty = Expr::Literal(Literal::String("''".to_owned()));
+                Expr::binary(column, Operator::Concat, empty)
             }
-            Values {
-                numbers: true,
-                strings: true,
-            } => column,
-            Values {
-                numbers: false,
-                strings: false,
-            } => return None,
+            (true, true) => column,
+            (false, false) => return None,
         },
     })
 }

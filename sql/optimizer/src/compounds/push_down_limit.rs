@@ -26,8 +26,9 @@ use super::arms::{Arms, sorts_like_reader};
 use super::columns::{self, Key};
 use super::nesting::unlimited;
 use crate::affinity::Tables;
-use crate::push_down_predicates::{PushDown, column};
-use crate::subqueries::build::{limit, number};
+use crate::ast::build::{limit, number};
+use crate::ast::clauses::column;
+use crate::push_down_predicates::PushDown;
 
 /// Runs within [predicate pushdown](crate::push_down_predicates), for each compound query and each query
 /// whose conditions have all moved down.

@@ -13,29 +13,31 @@
 
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, Select};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use turso_parser::ast::{Expr, Select, Stmt};
 
 use super::arms::Arms;
 use super::columns;
 use crate::affinity::Tables;
+use crate::ast::clauses;
+use crate::conditions::conjuncts_of;
 
-pub(crate) struct SortCompoundArms<'t> {
+/// Returns the number of changes.
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, tables: &Tables) -> Result<usize> {
+    let mut rule = SortCompoundArms {
+        tables,
+        listed: Vec::new(),
+        done: 0,
+    };
+    visit::statement(stmt, scope, &mut rule)?;
+    Ok(rule.done)
+}
+
+struct SortCompoundArms<'t> {
     tables: &'t Tables,
     /// The queries of the enclosing INs.
     listed: Vec<*const Select>,
-    /// The number of changes.
-    pub(crate) done: usize,
-}
-
-impl<'t> SortCompoundArms<'t> {
-    pub(crate) fn new(tables: &'t Tables) -> Self {
-        Self {
-            tables,
-            listed: Vec::new(),
-            done: 0,
-        }
-    }
+    done: usize,
 }
 
 impl Visitor for SortCompoundArms<'_> {
@@ -66,24 +68,11 @@ impl Visitor for SortCompoundArms<'_> {
 
 /// Whether an arm of a query reads a table without an equality or IN in its WHERE.
 pub(super) fn may_be_large(query: &Select) -> bool {
-    let others = query.body.compounds.iter().map(|arm| &arm.select);
-    std::iter::once(&query.body.select)
-        .chain(others)
-        .any(|arm| {
-            let OneSelect::Select {
-                from: Some(_),
-                where_clause,
-                ..
-            } = arm
-            else {
-                return false;
-            };
-            let mut terms = Vec::new();
-            if let Some(condition) = where_clause {
-                properties::parts(condition, &mut terms);
-            }
-            !terms.into_iter().any(|term| {
-                properties::sides(term).is_some() || matches!(term, Expr::InList { not: false, .. })
-            })
+    let mut arms = clauses::arms(query).filter(|arm| clauses::from(arm).is_some());
+    arms.any(|arm| {
+        let mut terms = conjuncts_of(clauses::condition(arm)).into_iter();
+        !terms.any(|term| {
+            properties::sides(term).is_some() || matches!(term, Expr::InList { not: false, .. })
         })
+    })
 }

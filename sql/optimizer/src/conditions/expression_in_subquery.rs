@@ -11,18 +11,13 @@
 
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
-use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
-use turso_parser::ast::{Expr, Indexed, Name, Stmt};
+use turso_parser::ast::{Expr, Indexed, Name};
 
 use super::conjuncts;
-use super::single_table::{SingleTable, choose_indexes};
+use super::single_table::SingleTable;
 
-pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    choose_indexes(stmt, scope, choose)
-}
-
-fn choose(table: &SingleTable<'_>) -> Result<Option<Indexed>> {
+pub(crate) fn choose(table: &SingleTable<'_>) -> Result<Option<Indexed>> {
     let found = conjuncts(table.condition).into_iter().find_map(|term| {
         let Expr::InSelect {
             lhs,

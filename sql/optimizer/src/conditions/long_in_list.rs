@@ -36,10 +36,7 @@ fn subquery(condition: &Expr, scope: &Scope<'_>) -> Option<Expr> {
     };
     (is_filter && rhs.len() >= MIN_VALUES && rhs.iter().all(|it| is_value(it))).then(|| {
         let rows = rhs.iter().map(|value| vec![value.clone()]);
-        Expr::InSelect {
-            lhs: lhs.clone(),
-            not: *not,
-            rhs: Box::new(alone(OneSelect::Values(rows.collect()))),
-        }
+        let values = alone(OneSelect::Values(rows.collect()));
+        Expr::in_select((**lhs).clone(), *not, values)
     })
 }

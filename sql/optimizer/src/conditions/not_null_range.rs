@@ -8,39 +8,26 @@
 //! A query reads the index if that covers it, and [skips](super::seek_past_rejected_rows) the NULLs. For a change, the
 //! engine scans the table. As in SQLite, the index must have all columns of the condition.
 
-use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::chains;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
-use turso_parser::ast::{Expr, Operator, Stmt, Update};
+use turso_parser::ast::{Expr, Operator, Stmt};
 
 use super::single_table::SingleTable;
-use super::{compare, conjuncts, keys_on, lower_bound, not_null_operand, own_column};
+use super::{
+    compare, conjuncts, keys_on, lower_bound, not_null_operand, own_column, set_conjuncts,
+};
+use crate::ast::clauses::Change;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
-    // With an OR clause, the order of the rows decides which of them are changed.
-    let (Stmt::Update(Update {
-        tbl_name,
-        indexed: None,
-        from: None,
-        or_conflict: None,
-        where_clause,
-        ..
-    })
-    | Stmt::Delete {
-        tbl_name,
-        indexed: None,
-        where_clause,
-        ..
-    }) = stmt
-    else {
+    let Some(change) = Change::in_any_order(stmt) else {
         return Ok(());
     };
-    let mut scope = Scope::within(outer);
-    scope.add_target(tbl_name);
-    if let Some(condition) = where_clause.as_deref()
-        && let Some(range) = range(&SingleTable::changed(&scope, condition))?
-    {
-        *where_clause = properties::both(where_clause.take(), Some(Box::new(range)));
+    let scope = change.scope(outer);
+    if let Some(range) = range(&SingleTable::changed(&scope, change.condition))? {
+        let mut terms = chains::terms(std::mem::take(change.condition), Operator::And);
+        terms.push(range);
+        set_conjuncts(change.condition, terms);
     }
     Ok(())
 }

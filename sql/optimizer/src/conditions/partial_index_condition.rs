@@ -17,7 +17,7 @@ use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Index;
 use turso_parser::ast::{Expr, Stmt};
 
-use super::{conjuncts, each_filter, not_null_operand, own_column};
+use super::{conjuncts, each_filter, in_operand, not_null_operand, own_column};
 use crate::value_ranges::compares;
 
 /// Returns the conjuncts of an index's condition that test for a value other than NULL, each with its operand.
@@ -35,14 +35,8 @@ fn compared(condition: &Expr) -> Vec<&Expr> {
         }
         Expr::Between {
             lhs, not: false, ..
-        }
-        | Expr::InList {
-            lhs, not: false, ..
-        }
-        | Expr::InSelect {
-            lhs, not: false, ..
         } => vec![lhs],
-        _ => Vec::new(),
+        _ => Vec::from_iter(in_operand(condition)),
     };
     let operands = operands.into_iter().map(unwrapped);
     operands.filter(|operand| is_column(operand)).collect()

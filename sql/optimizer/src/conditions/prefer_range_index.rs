@@ -13,17 +13,12 @@
 //! with one bound, but not to one with two. The rule applies to a single table, and only where the engine has such an
 //! alternative.
 
-use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
-use turso_parser::ast::{Indexed, Name, Stmt};
+use turso_parser::ast::{Indexed, Name};
 
-use super::single_table::{Constraint, SingleTable, choose_indexes};
+use super::single_table::{Constraint, SingleTable};
 
-pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    choose_indexes(stmt, scope, choose)
-}
-
-fn choose(table: &SingleTable<'_>) -> Result<Option<Indexed>> {
+pub(crate) fn choose(table: &SingleTable<'_>) -> Result<Option<Indexed>> {
     if table.indexes().next().is_none() {
         return Ok(None);
     }

@@ -26,10 +26,12 @@ use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::tables::finds_one_row;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use limbo_core::schema::Index;
-use turso_parser::ast::{Expr, OneSelect, ResultColumn, Select, SelectTable, Stmt};
+use turso_parser::ast::{Expr, OneSelect, Select, Stmt};
 
 use super::row_value_conditions::{MAX_PREFIX, is_short_list, replace_comparisons};
 use super::{MAX_COPIED_TERMS, each_filter, is_value, keys_on, own_column};
+use crate::ast::clauses::{self, scope_of};
+use crate::ast::visitors::each_scoped_expr;
 use crate::subqueries::columns::{References, may_use_index};
 
 type Row = [Box<Expr>];
@@ -158,29 +160,17 @@ impl Filter<'_> {
 
 /// If a query returns the first columns of all entries of an index, returns their positions in its result.
 fn index_order(query: &Select, outer: &Scope<'_>) -> Option<Vec<usize>> {
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        where_clause: None,
-        group_by: None,
-        ..
-    } = &query.body.select
-    else {
-        return None;
-    };
+    let one = &query.body.select;
     let is_whole = query.with.is_none()
         && query.limit.is_none()
         && query.order_by.is_empty()
         && query.body.compounds.is_empty();
-    if !is_whole || !from.joins.is_empty() || !matches!(*from.select, SelectTable::Table(..)) {
+    if !is_whole || !clauses::reads_whole_table(one) || clauses::group_by(one).is_some() {
         return None;
     }
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
-    let shown = columns.iter().map(|column| match column {
-        ResultColumn::Expr(expr, _) => own_column(expr, &scope)?.column,
-        ResultColumn::Star | ResultColumn::TableStar(_) => None,
-    });
+    let scope = scope_of(clauses::from(one)?, outer);
+    let shown = clauses::columns(one).iter();
+    let shown = shown.map(|it| own_column(clauses::column(it)?, &scope)?.column);
     let shown: Vec<usize> = shown.collect::<Option<_>>()?;
     let order = |index: &Index| {
         let positions = index.columns.iter().take(shown.len());
@@ -249,23 +239,15 @@ fn is_repeatable(query: &mut Select, scope: &Scope<'_>) -> Result<bool> {
         let mut values = rows.iter().flatten();
         return Ok(query.body.compounds.is_empty() && values.all(|it| is_value(it)));
     }
-    let mut aliases = AliasUse(false);
-    visit::select(query, scope, &mut aliases)?;
+    let mut uses_alias = false;
+    each_scoped_expr(query, scope, |expr, scope| {
+        if let Expr::Id(name) | Expr::Name(name) = expr {
+            uses_alias |= scope.is_alias(name.as_str()) && own_column(expr, scope).is_none();
+        }
+    })?;
     let inside = ExprProperties::inside(query, scope.schema)?;
-    Ok(!aliases.0
+    Ok(!uses_alias
         && !inside.volatile
         && inside.size <= MAX_COPIED_TERMS
         && properties::is_plain(query, scope.schema)?)
-}
-
-/// Looks for a reference to a result alias.
-struct AliasUse(bool);
-
-impl Visitor for AliasUse {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if let Expr::Id(name) | Expr::Name(name) = &*expr {
-            self.0 |= scope.is_alias(name.as_str()) && own_column(expr, scope).is_none();
-        }
-        Ok(Descend::Yes)
-    }
 }

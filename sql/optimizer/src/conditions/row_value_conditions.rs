@@ -78,14 +78,7 @@ fn terms(comparison: &Expr, scope: &Scope<'_>) -> Result<Vec<Expr>> {
             not: false,
             rhs,
         } => match long_list(rhs) {
-            Some(rhs) => {
-                let (lhs, not) = (lhs.clone(), false);
-                return Ok(vec![Expr::InSelect {
-                    lhs,
-                    not,
-                    rhs: Box::new(rhs),
-                }]);
-            }
+            Some(rows) => return Ok(vec![Expr::in_select((**lhs).clone(), false, rows)]),
             None => lists(lhs, rhs.iter().map(|row| values(row))),
         },
         Expr::InSelect {

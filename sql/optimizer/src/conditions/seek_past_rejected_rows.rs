@@ -19,7 +19,9 @@
 mod index_loop;
 mod rejections;
 
-use ferrolite_sql_bytecode::instructions::{at_mut, integer};
+use ferrolite_sql_bytecode::instructions::{
+    at_mut, copy, if_null, if_positive, integer, read_column, set_null,
+};
 use ferrolite_sql_bytecode::programs::{self, allocate, append, goto, target};
 use ferrolite_sql_bytecode::seeks::{self, Bound};
 use ferrolite_sql_bytecode::{Affinity, CmpInsFlags, Insn, PreparedProgram};
@@ -68,14 +70,6 @@ pub(crate) fn edit(program: &mut PreparedProgram, schema: &Schema, others: &Othe
         set_target(program, 0, programs::len(program));
         append(program, initial_values);
         append(program, [Insn::Goto { target_pc }]);
-    }
-}
-
-fn copy(src_reg: usize, dst_reg: usize) -> Insn {
-    Insn::Copy {
-        src_reg,
-        dst_reg,
-        extra_amount: 0,
     }
 }
 
@@ -144,32 +138,21 @@ impl Skip<'_> {
 
     fn append_to(&self, program: &mut PreparedProgram) {
         let (column, unknown) = (self.rejection.column, target(0));
-        let wait = Insn::IfPos {
-            reg: self.pause,
-            target_pc: target(self.index_loop.end),
-            decrement_by: 1,
-        };
+        let wait = if_positive(self.pause, target(self.index_loop.end));
         append(program, [wait]);
         let prefix = (0..column).map(|at| self.index_loop.read(at, self.key + at));
         append(program, prefix);
-        let none = Insn::Null {
-            dest: self.nearest(),
-            dest_end: None,
-        };
+        let none = set_null(self.nearest());
         append(program, [self.index_loop.read(column, self.current), none]);
-        let if_null = |reg| Insn::IsNull {
-            reg,
-            target_pc: unknown,
-        };
         // NULL is a boundary for every test.
-        let mut past_current = vec![forward(program, if_null(self.current))];
+        let mut past_current = vec![forward(program, if_null(self.current, unknown))];
         for boundary in &self.rejection.boundaries {
             self.consider(program, boundary);
         }
         // In descending order, the rows with NULL remain after the last boundary.
         let past_prefix = self
             .is_ascending()
-            .then(|| forward(program, if_null(self.nearest())));
+            .then(|| forward(program, if_null(self.nearest(), unknown)));
         let is_on_boundary = Insn::Eq {
             lhs: self.nearest(),
             rhs: self.current,
@@ -203,7 +186,7 @@ impl Skip<'_> {
             } => {
                 // The path of this row may have bypassed the load.
                 let load = load.and_then(|it| programs::at(program, it)).cloned();
-                append(program, load.into_iter().chain([copy(register, value)]));
+                append(program, load.into_iter().chain([copy(register, value, 1)]));
                 affinity
             }
             Boundary::Set { cursor_id } => {
@@ -214,13 +197,7 @@ impl Skip<'_> {
                 };
                 let seek = current.seek(cursor_id, true, is_ascending, 0);
                 ignore.push(forward(program, seek));
-                let read = Insn::Column {
-                    cursor_id,
-                    column: 0,
-                    dest: value,
-                    default: None,
-                };
-                append(program, [read]);
+                append(program, [read_column(cursor_id, 0, value)]);
                 Affinity::Blob
             }
         };
@@ -247,7 +224,7 @@ impl Skip<'_> {
         );
         let is_farther = precedes(self.nearest(), value, flags.with_affinity(Affinity::Blob));
         ignore.extend([forward(program, is_passed), forward(program, is_farther)]);
-        append(program, [copy(value, self.nearest())]);
+        append(program, [copy(value, self.nearest(), 1)]);
         land(program, ignore);
     }
 
@@ -268,40 +245,26 @@ impl Skip<'_> {
             count: num_regs,
             is_inclusive,
         };
-        let next = seeks::advance(cursor_id, false, is_forward, false, step + 2);
-        let if_reached = bound.if_reached(cursor_id, is_forward, is_near);
-        let repeat = Insn::IfPos {
-            reg: self.scratch,
-            target_pc: target(step),
-            decrement_by: 1,
-        };
         let double = Insn::Add {
             lhs: self.pause,
             rhs: self.pause,
             dest: self.next_pause,
         };
-        let steps = integer(STEPS_BEFORE_SEEK - 1, self.scratch);
-        let if_direct = Insn::IfPos {
-            reg: self.direct_seeks,
-            target_pc: target(is_far),
-            decrement_by: 1,
-        };
-        append(
-            program,
-            [if_direct, steps, next, goto(end + 1), if_reached, repeat],
-        );
-        append(
-            program,
-            [
-                integer(1, self.next_pause),
-                integer(DIRECT_SEEKS, self.direct_seeks),
-            ],
-        );
-        let seek = bound.seek(cursor_id, true, is_forward, end + 1);
-        append(program, [seek, goto(start)]);
-        append(
-            program,
-            [copy(self.next_pause, self.pause), double, goto(start)],
-        );
+        let block = [
+            if_positive(self.direct_seeks, target(is_far)),
+            integer(STEPS_BEFORE_SEEK - 1, self.scratch),
+            seeks::advance(cursor_id, false, is_forward, false, step + 2),
+            goto(end + 1),
+            bound.if_reached(cursor_id, is_forward, is_near),
+            if_positive(self.scratch, target(step)),
+            integer(1, self.next_pause),
+            integer(DIRECT_SEEKS, self.direct_seeks),
+            bound.seek(cursor_id, true, is_forward, end + 1),
+            goto(start),
+            copy(self.next_pause, self.pause, 1),
+            double,
+            goto(start),
+        ];
+        append(program, block);
     }
 }

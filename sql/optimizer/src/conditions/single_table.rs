@@ -3,23 +3,25 @@
 use std::collections::HashSet;
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::patterns;
-use ferrolite_sql_syntax::ast::properties::{self};
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, aliased_in};
 use ferrolite_sql_syntax::ast::tables::keys_of;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Index;
 use turso_parser::ast::{
-    Expr, Indexed, Literal, OneSelect, Operator, ResultColumn, Select, SelectTable, SortedColumn,
-    Stmt, Update,
+    Expr, Indexed, Literal, OneSelect, Operator, ResultColumn, SelectTable, SortedColumn, Stmt,
 };
 
-use super::{conjuncts, keys_on, own_column};
+use super::{conjuncts, in_operand, keys_on, own_column};
+use crate::ast::clauses::{self, Change, scope_of};
+use crate::ast::visitors::{each_scoped_expr, each_scoped_query};
 
 /// A query, UPDATE or DELETE with one table and a WHERE, for which no index has been chosen.
-pub(super) struct SingleTable<'a> {
+pub(crate) struct SingleTable<'a> {
     pub(super) scope: &'a Scope<'a>,
     pub(super) condition: &'a Expr,
     /// `None` in UPDATE and DELETE.
@@ -27,73 +29,39 @@ pub(super) struct SingleTable<'a> {
     pub(super) has_limit: bool,
 }
 
-type Choose = fn(&SingleTable<'_>) -> Result<Option<Indexed>>;
+pub(crate) type Choose = fn(&SingleTable<'_>) -> Result<Option<Indexed>>;
 
 /// Adds the INDEXED BY or NOT INDEXED that `choose` returns to each such table.
-pub(super) fn choose_indexes(stmt: &mut Stmt, outer: &Scope<'_>, choose: Choose) -> Result {
-    visit::statement(stmt, outer, &mut Queries(choose))?;
-    // With an OR clause, the order of the rows decides which of them are changed.
-    if let Stmt::Update(Update {
-        with: None,
-        tbl_name,
-        indexed: indexed @ None,
-        from: None,
-        or_conflict: None,
-        where_clause: Some(condition),
-        ..
-    })
-    | Stmt::Delete {
-        with: None,
-        tbl_name,
-        indexed: indexed @ None,
-        where_clause: Some(condition),
-        ..
-    } = stmt
-    {
-        let mut scope = Scope::within(outer);
-        scope.add_target(tbl_name);
-        *indexed = choose(&SingleTable::changed(&scope, condition))?;
-    }
-    Ok(())
-}
-
-struct Queries(Choose);
-
-impl Visitor for Queries {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+pub(crate) fn choose_indexes(stmt: &mut Stmt, outer: &Scope<'_>, choose: Choose) -> Result {
+    each_scoped_query(stmt, outer, |select, outer| {
         let around = Scope::for_query(select, outer);
         let has_limit = select.limit.is_some();
-        for (member, order_by) in properties::sorted_members(select) {
-            let OneSelect::Select {
-                from: Some(from),
-                where_clause: Some(condition),
-                ..
-            } = &*member
-            else {
+        for (member, order_by) in contents::arms(select) {
+            let Some((from, condition)) = clauses::filtered(member) else {
                 continue;
             };
-            if !from.joins.is_empty() || !matches!(*from.select, SelectTable::Table(_, _, None)) {
+            let Some((_, None)) = clauses::only_table(from) else {
                 continue;
-            }
-            let mut scope = Scope::within(&around);
-            scope.add_from(from);
-            let query = Some((&*member, order_by.map_or(&[][..], |it| it.as_slice())));
-            let chosen = (self.0)(&SingleTable {
-                scope: &scope,
+            };
+            let chosen = choose(&SingleTable {
+                scope: &scope_of(from, &around),
                 condition,
-                query,
+                query: Some((&*member, &*order_by)),
                 has_limit,
             })?;
-            if let OneSelect::Select {
-                from: Some(from), ..
-            } = member
+            if let Some((from, _)) = clauses::from_mut(member)
                 && let SelectTable::Table(_, _, indexed) = &mut *from.select
             {
                 *indexed = chosen;
             }
         }
         Ok(())
+    })?;
+    if let Some(change) = Change::in_any_order(stmt).filter(|it| it.with.is_none()) {
+        let scope = change.scope(outer);
+        *change.indexed = choose(&SingleTable::changed(&scope, change.condition))?;
     }
+    Ok(())
 }
 
 /// A conjunct by which an index on a column could be searched.
@@ -159,8 +127,8 @@ impl<'a> SingleTable<'a> {
                         _ => continue,
                     };
                     vec![
-                        (left, vec![&**right], lower, upper),
-                        (right, vec![&**left], upper, lower),
+                        (&**left, vec![&**right], lower, upper),
+                        (&**right, vec![&**left], upper, lower),
                     ]
                 }
                 Expr::Between {
@@ -168,16 +136,8 @@ impl<'a> SingleTable<'a> {
                     not: false,
                     start,
                     end,
-                } => vec![(lhs, vec![&**start, &**end], true, true)],
-                Expr::InList {
-                    lhs, not: false, ..
-                }
-                | Expr::InSelect {
-                    lhs, not: false, ..
-                } => {
-                    vec![(lhs, Vec::new(), false, false)]
-                }
-                _ => continue,
+                } => vec![(&**lhs, vec![&**start, &**end], true, true)],
+                _ => Vec::from_iter(in_operand(term).map(|it| (it, Vec::new(), false, false))),
             };
             for (operand, values, has_lower_bound, has_upper_bound) in readings {
                 if let Some(column) = own_column(operand, self.scope)
@@ -252,30 +212,20 @@ impl<'a> SingleTable<'a> {
 
     /// Returns the column by which the query groups or sorts first, or of which it returns only `min()` or `max()`.
     pub(super) fn first_sorted(&self) -> Option<ResolvedColumn<'a>> {
-        let (
-            OneSelect::Select {
-                columns, group_by, ..
-            },
-            order_by,
-        ) = self.query?
-        else {
-            return None;
-        };
-        if let ([ResultColumn::Expr(only, _)], None) = (columns.as_slice(), group_by)
+        let (one, order_by) = self.query?;
+        let (columns, group_by) = (clauses::columns(one), clauses::group_by(one));
+        if let ([ResultColumn::Expr(only, _)], None) = (columns, group_by)
             && let Expr::FunctionCall { args, .. } = &**only
             && patterns::extreme(only).is_some()
         {
             return own_column(args.first()?, self.scope);
         }
-        let grouped = group_by.as_ref().and_then(|it| it.exprs.first());
+        let grouped = group_by.and_then(|it| it.exprs.first());
         let term = unwrapped(grouped.or(order_by.first().map(|it| &it.expr))?);
         let term = match term {
             Expr::Id(name) => aliased_in(columns, name.as_str()).unwrap_or(term),
-            Expr::Literal(Literal::Numeric(place)) => {
-                match columns.get(place.parse::<usize>().ok()?.checked_sub(1)?)? {
-                    ResultColumn::Expr(shown, _) => shown,
-                    ResultColumn::Star | ResultColumn::TableStar(_) => return None,
-                }
+            Expr::Literal(Literal::Numeric(_)) => {
+                clauses::column(clauses::numbered(term, columns)?)?
             }
             _ => term,
         };
@@ -291,10 +241,7 @@ impl<'a> SingleTable<'a> {
                 used.extend(self.columns_of([&*expr])?);
                 Ok(())
             })?;
-            if !columns
-                .iter()
-                .all(|it| matches!(it, ResultColumn::Expr(..)))
-            {
+            if contents::has_star(columns) {
                 let tables = self.scope.sources.iter().filter_map(|it| it.table());
                 let all = tables.flat_map(|it| it.columns().iter().enumerate());
                 used.extend(all.map(|(at, it)| (!it.is_rowid_alias()).then_some(at)));
@@ -311,23 +258,16 @@ impl<'a> SingleTable<'a> {
         &self,
         exprs: impl IntoIterator<Item = &'e Expr>,
     ) -> Result<HashSet<Option<usize>>> {
-        let mut used = UsedColumns(self.scope, HashSet::new());
+        let (sources, mut used) = (&self.scope.sources, HashSet::new());
         for expr in exprs {
-            visit::expr(&mut expr.clone(), self.scope, &mut used)?;
+            each_scoped_expr(&mut expr.clone(), self.scope, |expr, scope| {
+                if let Some(column) = scope.column(expr)
+                    && sources.iter().any(|it| it.contains(column.source))
+                {
+                    used.insert(column.column.filter(|_| !column.is_rowid()));
+                }
+            })?;
         }
-        Ok(used.1)
-    }
-}
-
-struct UsedColumns<'a>(&'a Scope<'a>, HashSet<Option<usize>>);
-
-impl Visitor for UsedColumns<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if let Some(column) = scope.column(expr)
-            && self.0.sources.iter().any(|it| it.contains(column.source))
-        {
-            self.1.insert(column.column.filter(|_| !column.is_rowid()));
-        }
-        Ok(Descend::Yes)
+        Ok(used)
     }
 }

@@ -9,19 +9,14 @@
 //! applies to a single table, and only if no other search is possible. Under a LIMIT it needs an equality, because a
 //! scan in the required order may find the first rows of a range sooner.
 
-use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Index;
-use turso_parser::ast::{Indexed, Name, Stmt};
+use turso_parser::ast::{Indexed, Name};
 
-use super::single_table::{SingleTable, choose_indexes};
+use super::single_table::SingleTable;
 use crate::access_paths::statistics;
 
-pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    choose_indexes(stmt, scope, choose)
-}
-
-fn choose(table: &SingleTable<'_>) -> Result<Option<Indexed>> {
+pub(crate) fn choose(table: &SingleTable<'_>) -> Result<Option<Indexed>> {
     let has_few_values = |index: &Index| {
         let rows = statistics::rows_per_value(index, table.scope.schema).next();
         rows.is_some_and(|rows| rows >= statistics::MIN_SKIPPED_ROWS)

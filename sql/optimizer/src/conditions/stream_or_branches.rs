@@ -8,7 +8,7 @@
 //! edited to call the body for each rowid that is new to the set. A statement that writes is not edited, because its
 //! searches must not see its changes.
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::instructions::{copy, numbered, set_null};
 use ferrolite_sql_bytecode::programs::{self, goto, target};
 use ferrolite_sql_bytecode::{BranchOffset, Insn, PreparedProgram};
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -76,14 +76,11 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
     for union in unions(program).collect::<Vec<_>>() {
         // It is NULL outside of the body, so the last search falls through to the exit.
         let return_reg = programs::allocate(program, 1);
-        let leave = || Insn::Null {
-            dest: return_reg,
-            dest_end: None,
-        };
+        let leave = || set_null(return_reg);
         programs::insert_before(program, union.start, [leave()])?;
         // A search finds each rowid once, so it needs to test only those of other batches.
         for (batch, &(at, value_reg)) in (1..).zip(&union.additions) {
-            programs::replace(program, at, goto(programs::len(program)))?;
+            programs::divert(program, at)?;
             let call = [
                 Insn::RowSetTest {
                     rowset_reg: union.rowset_reg,
@@ -91,11 +88,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
                     value_reg,
                     batch,
                 },
-                Insn::Copy {
-                    src_reg: value_reg,
-                    dst_reg: union.dest_reg,
-                    extra_amount: 0,
-                },
+                copy(value_reg, union.dest_reg, 1),
                 Insn::Gosub {
                     target_pc: target(union.read + 1),
                     return_reg,
@@ -105,20 +98,13 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
             ];
             programs::append(program, call);
         }
-        programs::replace(program, union.read, goto(programs::len(program)))?;
+        programs::divert(program, union.read)?;
         let resume = Insn::Return {
             return_reg,
             can_fallthrough: true,
         };
-        programs::append(
-            program,
-            [
-                resume,
-                Insn::Goto {
-                    target_pc: union.exit,
-                },
-            ],
-        );
+        let target_pc = union.exit;
+        programs::append(program, [resume, Insn::Goto { target_pc }]);
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ use turso_parser::ast::{
     SelectTable,
 };
 
+use crate::conditions::{conjuncts_of, in_operand};
 use crate::value_ranges::compares;
 
 /// Moves the tables of inner joins before those of LEFT JOINs. The result is the same, and the engine can start with
@@ -72,12 +73,8 @@ pub(crate) fn make_inner(from: &mut FromClause, condition: Option<&Expr>) {
 
 /// Adds the tables for which a condition is null-rejecting, because it compares their columns.
 pub(crate) fn add_compared(condition: Option<&Expr>, tables: &mut HashSet<String>) {
-    let mut parts = Vec::new();
-    if let Some(condition) = condition {
-        properties::parts(condition, &mut parts);
-    }
-    for part in parts {
-        let operands = match part {
+    for part in conjuncts_of(condition) {
+        let operands: Vec<&Expr> = match part {
             Expr::Binary(left, Operator::Or, right) => {
                 let [left, right] = [left, right].map(|side| {
                     let mut compared = HashSet::new();
@@ -93,25 +90,15 @@ pub(crate) fn add_compared(condition: Option<&Expr>, tables: &mut HashSet<String
             }
             Expr::NotNull(lhs)
             | Expr::Between { lhs, .. }
-            | Expr::InList {
-                lhs, not: false, ..
-            }
-            | Expr::InSelect {
-                lhs, not: false, ..
-            }
             | Expr::Like {
                 lhs,
                 op: LikeOperator::Like | LikeOperator::Glob,
                 ..
             } => vec![lhs],
-            _ => continue,
+            _ => Vec::from_iter(in_operand(part)),
         };
-        tables.extend(
-            operands
-                .into_iter()
-                .filter_map(|it| null_with(it))
-                .map(str::to_owned),
-        );
+        let rejected = operands.into_iter().filter_map(null_with);
+        tables.extend(rejected.map(str::to_owned));
     }
 }
 

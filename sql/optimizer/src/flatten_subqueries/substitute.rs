@@ -4,59 +4,43 @@ use std::collections::HashMap;
 
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use turso_parser::ast::{As, Expr, Literal, OneSelect, ResultColumn, SortedColumn};
+use ferrolite_sql_syntax::ast::visit::Result;
+use turso_parser::ast::{As, Expr, OneSelect, ResultColumn, SortedColumn};
+
+use crate::ast::build::number;
+use crate::ast::{clauses, visitors};
 
 /// The columns of the flattened subqueries, by subquery name.
 pub(super) type Flattened = HashMap<String, Vec<(String, Expr)>>;
 
-/// Replaces column references with their expressions.
-struct Substitute<'g>(&'g Flattened);
-
-impl Substitute<'_> {
-    fn meaning(&self, expr: &Expr) -> Option<&Expr> {
-        let Expr::Qualified(table, column) = expr else {
-            return None;
-        };
-        let mut columns = self.0.get(table.as_str())?.iter();
-        let found = columns.find(|(name, _)| name == column.as_str());
-        found.map(|(_, meaning)| meaning)
-    }
-}
-
-impl Visitor for Substitute<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        let Some(meaning) = self.meaning(expr) else {
-            return Ok(Descend::Yes);
-        };
-        *expr = *properties::bracketed(meaning.clone());
-        Ok(Descend::No)
-    }
+/// Returns the expression of a column of a flattened subquery.
+fn meaning_of<'g>(expr: &Expr, gone: &'g Flattened) -> Option<&'g Expr> {
+    let Expr::Qualified(table, column) = expr else {
+        return None;
+    };
+    let mut columns = gone.get(table.as_str())?.iter();
+    let found = columns.find(|(name, _)| name == column.as_str());
+    found.map(|(_, meaning)| meaning)
 }
 
 /// Substitutes the columns of flattened subqueries in a query.
 pub(super) fn substitute(one: &mut OneSelect, gone: &Flattened, scope: &Scope<'_>) -> Result {
-    let mut put = Substitute(gone);
-    if let OneSelect::Select { columns, .. } = one {
-        for column in columns {
-            if let ResultColumn::Expr(expr, alias) = column
-                && let Expr::Qualified(_, name) = &**expr
-                && !alias.as_ref().is_some_and(As::is_explicit)
-                && let Some(meaning) = put.meaning(expr)
-                && !matches!(meaning, Expr::Qualified(_, column) if column == name)
-            {
-                *alias = Some(As::As(name.clone()));
-            }
+    for column in clauses::columns_mut(one) {
+        if let ResultColumn::Expr(expr, alias) = column
+            && let Expr::Qualified(_, name) = &**expr
+            && !alias.as_ref().is_some_and(As::is_explicit)
+            && let Some(meaning) = meaning_of(expr, gone)
+            && !matches!(meaning, Expr::Qualified(_, column) if column == name)
+        {
+            *alias = Some(As::As(name.clone()));
         }
     }
-    properties::each(one, &mut |expr, _| match put.meaning(expr) {
+    properties::each(one, &mut |expr, _| match meaning_of(expr, gone) {
         Some(meaning) => {
             *expr = meaning.clone();
             Ok(())
         }
-        None => visit::expr(expr, scope, &mut put),
+        None => visitors::substitute(expr, scope, |it| meaning_of(it, gone)),
     })
 }
 
@@ -71,15 +55,14 @@ pub(super) fn substitute_in_order(
     let OneSelect::Select { columns, .. } = one else {
         return Ok(());
     };
-    let mut put = Substitute(gone);
     let mut terms = Vec::with_capacity(order_by.len());
     for mut term in std::mem::take(order_by) {
-        match put.meaning(&term.expr) {
+        match meaning_of(&term.expr, gone) {
             Some(meaning @ Expr::Qualified(..)) => *term.expr = meaning.clone(),
             Some(meaning) => {
                 let is_it = |shown: &Expr| *shown == *term.expr;
                 if let Some(at) = properties::shown(columns).position(|shown| is_it(shown)) {
-                    *term.expr = Expr::Literal(Literal::Numeric((at + 1).to_string()));
+                    term.expr = number(at + 1);
                 } else if ExprProperties::at([&mut meaning.clone()], scope.schema)?.is_constant() {
                     continue;
                 } else {
@@ -88,7 +71,7 @@ pub(super) fn substitute_in_order(
             }
             None => {
                 let was = term.expr.clone();
-                visit::expr(&mut term.expr, scope, &mut put)?;
+                visitors::substitute(&mut term.expr, scope, |it| meaning_of(it, gone))?;
                 // A constant does not affect the order, and a number would be read as a column position.
                 if was != term.expr
                     && ExprProperties::at([&mut *term.expr], scope.schema)?.is_constant()

@@ -6,13 +6,14 @@
 use ferrolite_sql_bytecode::CollationSeq;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
-use ferrolite_sql_syntax::ast::properties::{self};
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::core;
 use limbo_core::schema::{Column, EXPR_INDEX_SENTINEL, Index, Schema, Table};
-use turso_parser::ast::{Expr, Indexed, Literal, Name, Operator, SortOrder};
+use turso_parser::ast::{Expr, Indexed, Name, SortOrder};
 
 use super::query::{Conditions, Key, Operand, Query, Set, Term, Test};
 use crate::access_paths::statistics;
+use crate::conditions::{conjuncts, not_null_operand};
 
 const TABLE_ROWS: f64 = 1e6;
 const EQUAL_ROWS: f64 = 10.0;
@@ -352,16 +353,8 @@ fn columns<'a>(table: &'a Table, index: Option<&'a Index>) -> impl Iterator<Item
 
 /// Whether conditions appear to imply the predicate of a partial index. The engine decides whether they do.
 fn implies(conditions: &Conditions<'_>, predicate: &Expr) -> bool {
-    let mut parts = Vec::new();
-    properties::parts(predicate, &mut parts);
-    parts.into_iter().all(|part| {
-        let not_null = match part {
-            Expr::NotNull(operand) => Some(operand),
-            Expr::Binary(operand, Operator::IsNot, null) => {
-                (**null == Expr::Literal(Literal::Null)).then_some(operand)
-            }
-            _ => None,
-        };
+    conjuncts(predicate).into_iter().all(|part| {
+        let not_null = not_null_operand(part);
         conditions.written.iter().any(|written| {
             let sides = properties::sides(written);
             is_same(written, part)

@@ -14,7 +14,7 @@ use turso_parser::ast::{Expr, Operator, UnaryOperator};
 use super::access_path::AccessPath;
 use super::query::{Conditions, Query};
 use crate::access_paths::narrow_index::column_name;
-use crate::conditions::disjuncts;
+use crate::conditions::{conjuncts, disjuncts, set_conjuncts};
 
 /// A longer OR remains as it is.
 const MAX_SIDES: usize = 8;
@@ -57,10 +57,9 @@ pub(super) fn distribute(condition: &mut Expr, equality: &Expr) {
     let Some((column, value)) = column_and_value(equality) else {
         return;
     };
-    let mut parts = Vec::new();
-    properties::parts(condition, &mut parts);
+    let parts = conjuncts(condition).into_iter();
     let (choices, others): (Vec<&Expr>, Vec<&Expr>) =
-        (parts.into_iter()).partition(|it| matches!(it, Expr::Binary(_, Operator::Or, _)));
+        parts.partition(|it| matches!(it, Expr::Binary(_, Operator::Or, _)));
     let [choice] = choices[..] else {
         return;
     };
@@ -74,10 +73,8 @@ pub(super) fn distribute(condition: &mut Expr, equality: &Expr) {
     let choice = chains::chain(sides.collect(), Operator::Or).map(|it| *properties::bracketed(it));
     let others = others.into_iter().filter(|it| *it != equality);
     let terms = others.map(|it| *properties::bracketed(it.clone()));
-    if let Some(rewritten) = chains::chain(choice.into_iter().chain(terms).collect(), Operator::And)
-    {
-        *condition = rewritten;
-    }
+    let terms = choice.into_iter().chain(terms).collect();
+    set_conjuncts(condition, terms);
 }
 
 /// Splits an equality of a column with a literal or a parameter. A unary `+` does not change how those are compared.

@@ -17,17 +17,18 @@
 //! finds its rowids.
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::{self, unwrapped};
 use ferrolite_sql_syntax::ast::scope::{self, Scope};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::{chains, patterns};
 use limbo_core::schema::{Index, Schema};
 use limbo_core::{WalkControl, walk_expr_mut};
 use turso_parser::ast::{
-    Expr, FromClause, Indexed, JoinConstraint, Name, OneSelect, Operator, QualifiedName,
-    ResultColumn, Select, SelectTable, SortedColumn, Stmt, UnaryOperator, Update,
+    Expr, Indexed, JoinConstraint, OneSelect, Operator, QualifiedName, ResultColumn, Select,
+    SelectTable, SortedColumn, Stmt, UnaryOperator,
 };
 
 use super::access_path::AccessPath;
@@ -36,6 +37,10 @@ use super::join_order_for_limit::{is_measured, max_excess};
 use super::leading_list::{listed_column, search_list};
 use super::query::{self, Query, Set};
 use crate::access_paths::{in_search, narrow_index};
+use crate::ast::build;
+use crate::ast::clauses::{self, Change, scope_of};
+use crate::ast::visitors::each_scoped_query;
+use crate::conditions::conjuncts_of;
 use crate::join_order::as_source;
 use crate::subqueries::columns::References;
 
@@ -54,28 +59,14 @@ enum Choice {
 
 /// Returns whether a subquery has been added. `is_command` is set for a command of a trigger.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, is_command: bool) -> Result<bool> {
-    visit::statement(stmt, scope, &mut Queries { is_command })?;
-    // With an OR clause, the order of the rows decides which of them are changed.
-    let (Stmt::Update(Update {
-        with: None,
-        tbl_name,
-        indexed: indexed @ None,
-        from: None,
-        or_conflict: None,
-        where_clause: Some(condition),
-        ..
-    })
-    | Stmt::Delete {
-        with: None,
-        tbl_name,
-        indexed: indexed @ None,
-        where_clause: Some(condition),
-        ..
-    }) = stmt
-    else {
+    each_scoped_query(stmt, scope, |select, outer| {
+        rewrite_query(select, outer, is_command)
+    })?;
+    let Some(change) = Change::in_any_order(stmt).filter(|it| it.with.is_none()) else {
         return Ok(false);
     };
-    if !has_rivals(tbl_name, &mut [&mut **condition], scope.schema) {
+    let (tbl_name, condition) = (change.table, change.condition);
+    if !has_rivals(tbl_name, &mut [&mut *condition], scope.schema) {
         return Ok(false);
     }
     let mut query = query_of(tbl_name, None, ResultColumn::Star, condition);
@@ -96,7 +87,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, is_command: bool) -> R
         None => return Ok(false),
     };
     if !is_command {
-        *indexed = Some(hint);
+        *change.indexed = Some(hint);
         return Ok(false);
     }
     let table = scope.schema.get_btree_table(MAIN, tbl_name.name.as_str());
@@ -106,20 +97,12 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, is_command: bool) -> R
     let Some(rowid) = rowid.filter(|_| !is_plain) else {
         return Ok(false);
     };
-    let rowid = Box::new(Expr::Qualified(
-        tbl_name.name.clone(),
-        Name::exact(rowid.to_owned()),
-    ));
-    let shown = ResultColumn::Expr(rowid.clone(), None);
-    let rows = query_of(tbl_name, Some(hint), shown, condition);
+    let rowid = Expr::Qualified(tbl_name.name.clone(), build::name(rowid));
+    let rows = query_of(tbl_name, Some(hint), build::shown(rowid.clone()), condition);
     // The command is not rewritten after ANALYZE.
-    let weight = Box::new(in_search::greatest_weight(&rowid));
-    let listed = Box::new(Expr::InSelect {
-        lhs: rowid,
-        not: false,
-        rhs: Box::new(properties::alone(rows)),
-    });
-    **condition = Expr::Binary(listed, Operator::And, weight);
+    let weight = in_search::greatest_weight(&rowid);
+    let listed = Expr::in_select(rowid, false, properties::alone(rows));
+    *condition = Expr::binary(listed, Operator::And, weight);
     Ok(true)
 }
 
@@ -130,33 +113,19 @@ fn choose(
     has_limit: bool,
     outer: &Scope<'_>,
 ) -> Result<Vec<Option<Choice>>> {
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        where_clause,
-        group_by,
-        ..
-    } = one
-    else {
+    let computed = properties::shown(clauses::columns_mut(one));
+    let computed =
+        ExprProperties::at(computed.filter(|it| !patterns::is_column(it)), outer.schema)?;
+    let Some(mut query) = query::Clauses::of(one, order_by) else {
         return Ok(Vec::new());
     };
-    let computed = properties::shown(columns).filter(|it| !patterns::is_column(it));
-    let computed = ExprProperties::at(computed, outer.schema)?;
-    let group_by = group_by.as_ref().map_or(&[][..], |it| &it.exprs);
-    let extreme = extreme(columns).filter(|_| group_by.is_empty());
-    let reads_all = computed.windows || computed.direct_aggregates && group_by.is_empty();
+    let extreme = extreme(query.columns).filter(|_| query.group_by.is_empty());
+    let reads_all = computed.windows || computed.direct_aggregates && query.group_by.is_empty();
     let stops_early = has_limit && !reads_all || extreme.is_some();
-    let order_by = extreme.as_ref().map_or(order_by, std::slice::from_ref);
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
-    let condition = searchable(where_clause.as_deref(), &scope)?;
-    let query = query::Clauses {
-        columns,
-        from,
-        condition: condition.as_ref(),
-        group_by,
-        order_by,
-    };
+    let scope = scope_of(query.from, outer);
+    let condition = searchable(query.condition, &scope)?;
+    query.condition = condition.as_ref();
+    query.order_by = extreme.as_ref().map_or(order_by, std::slice::from_ref);
     let Some(query) = query.analyse(&scope) else {
         return Ok(Vec::new());
     };
@@ -301,61 +270,47 @@ fn path(query: &Query<'_>, at: usize, stops_early: bool) -> Option<Choice> {
     })
 }
 
-struct Queries {
-    /// A trigger is not rewritten after ANALYZE, which may make the engine prefer a scan to the search of a list.
-    is_command: bool,
-}
-
-impl Visitor for Queries {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let is_candidate = |one: &mut OneSelect, order_by: Option<&mut Vec<SortedColumn>>| {
-            is_candidate(one, order_by.map_or(&mut [], |it| it), outer.schema)
-        };
-        if !properties::sorted_members(select).any(|(one, order_by)| is_candidate(one, order_by)) {
-            return Ok(());
-        }
-        let around = Scope::for_query(select, outer);
-        let has_limit = select.limit.is_some();
-        // The arms of a compound may be merged in the order of their indexes.
-        if has_limit && !select.body.compounds.is_empty() && !select.order_by.is_empty() {
-            return Ok(());
-        }
-        for (one, mut order_by) in properties::sorted_members(select) {
-            if !is_candidate(one, order_by.as_deref_mut()) {
-                continue;
-            }
-            let order_by = order_by.map_or(&[][..], |it| it.as_slice());
-            let choices = choose(one, order_by, has_limit, &around)?;
-            let OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } = one
-            else {
-                continue;
-            };
-            for ((table, _), choice) in properties::tables(from).zip(choices) {
-                match (choice, table, &mut *where_clause) {
-                    (
-                        Some(Choice::Index {
-                            listed: Some(column),
-                            ..
-                        }),
-                        _,
-                        Some(condition),
-                    ) if !self.is_command => search_list(condition, &column),
-                    (Some(Choice::Index { hint, .. }), SelectTable::Table(_, _, place), _) => {
-                        *place = Some(hint);
-                    }
-                    (Some(Choice::Union(equality)), _, Some(condition)) => {
-                        distribute(condition, &equality);
-                    }
-                    _ => {}
-                }
-            }
-        }
-        Ok(())
+/// A trigger is not rewritten after ANALYZE, which may make the engine prefer a scan to the search of a list. With
+/// `is_command`, such an index is therefore named.
+fn rewrite_query(select: &mut Select, outer: &Scope<'_>, is_command: bool) -> Result {
+    if !contents::arms(select).any(|(one, order_by)| is_candidate(one, order_by, outer.schema)) {
+        return Ok(());
     }
+    let around = Scope::for_query(select, outer);
+    let has_limit = select.limit.is_some();
+    // The arms of a compound may be merged in the order of their indexes.
+    if has_limit && !select.body.compounds.is_empty() && !select.order_by.is_empty() {
+        return Ok(());
+    }
+    for (one, order_by) in contents::arms(select) {
+        if !is_candidate(one, order_by, outer.schema) {
+            continue;
+        }
+        let choices = choose(one, order_by, has_limit, &around)?;
+        let Some((from, where_clause)) = clauses::from_mut(one) else {
+            continue;
+        };
+        for ((table, _), choice) in properties::tables(from).zip(choices) {
+            match (choice, table, &mut *where_clause) {
+                (
+                    Some(Choice::Index {
+                        listed: Some(column),
+                        ..
+                    }),
+                    _,
+                    Some(condition),
+                ) if !is_command => search_list(condition, &column),
+                (Some(Choice::Index { hint, .. }), SelectTable::Table(_, _, place), _) => {
+                    *place = Some(hint);
+                }
+                (Some(Choice::Union(equality)), _, Some(condition)) => {
+                    distribute(condition, &equality);
+                }
+                _ => {}
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Whether a query has a fixed order of tables, and one of them [has rivals](has_rivals).
@@ -424,15 +379,8 @@ fn query_of(
     column: ResultColumn,
     condition: &Expr,
 ) -> OneSelect {
-    let from = FromClause {
-        select: Box::new(as_source(table, hint)),
-        joins: Vec::new(),
-    };
-    let mut query = properties::plain(vec![column], Some(from));
-    if let OneSelect::Select { where_clause, .. } = &mut query {
-        *where_clause = Some(Box::new(condition.clone()));
-    }
-    query
+    let from = build::from(as_source(table, hint));
+    build::select(vec![column], Some(from), Some(Box::new(condition.clone())))
 }
 
 /// Returns the argument of `min()` or `max()` as a term of ORDER BY. The engine stops at the first row only if the call is
@@ -455,11 +403,8 @@ fn extreme(columns: &[ResultColumn]) -> Option<SortedColumn> {
 /// Returns a condition as the search sees it. It skips to the values of a list that a unary `+` hides from the engine,
 /// but not to those of a subquery that returns rows or depends on the query.
 fn searchable(condition: Option<&Expr>, scope: &Scope<'_>) -> Result<Option<Expr>> {
-    let (mut parts, mut terms) = (Vec::new(), Vec::new());
-    if let Some(condition) = condition {
-        properties::parts(condition, &mut parts);
-    }
-    for part in parts {
+    let mut terms = Vec::new();
+    for part in conjuncts_of(condition) {
         let term = match part {
             Expr::Unary(UnaryOperator::Positive, list)
                 if matches!(unwrapped(list), Expr::InList { .. }) =>

@@ -9,7 +9,7 @@
 //! a number of duplicates in a row. Those are recognized by a comparison with the previous row, which is cheaper than the
 //! lookup.
 
-use ferrolite_sql_bytecode::instructions::{copy, integer};
+use ferrolite_sql_bytecode::instructions::{copy, if_positive, integer, read_column, set_null};
 use ferrolite_sql_bytecode::programs::{self, address, at, goto, instructions, target};
 use ferrolite_sql_bytecode::seeks::Bound;
 use ferrolite_sql_bytecode::{Affinity, CmpInsFlags, HashDistinctData, Insn, PreparedProgram};
@@ -103,11 +103,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         let [left, key, previous] =
             [1, columns, key_count].map(|count| programs::allocate(program, count));
         let restart = integer(MAX_DUPLICATES, left);
-        let forget = Insn::Null {
-            dest: previous,
-            dest_end: None,
-        };
-        programs::insert_before(program, scan.open, [restart.clone(), forget])?;
+        programs::insert_before(program, scan.open, [restart.clone(), set_null(previous)])?;
         let start = programs::len(program);
         let lookup = start + key_count + 1;
         let duplicate = lookup + 4;
@@ -124,31 +120,16 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         });
         programs::append(program, comparisons);
         data.target_pc = target(duplicate);
-        let count = Insn::IfPos {
-            reg: left,
-            target_pc: target(scan.step),
-            decrement_by: 1,
-        };
-        programs::append(
-            program,
-            [
-                goto(duplicate),
-                copy(keys, previous, key_count),
-                Insn::HashDistinct { data },
-                restart.clone(),
-                goto(test + 1),
-                count,
-            ],
-        );
-        programs::append(
-            program,
-            (0..columns).map(|column| Insn::Column {
-                cursor_id: scan.cursor,
-                column,
-                dest: key + column,
-                default: None,
-            }),
-        );
+        let block = [
+            goto(duplicate),
+            copy(keys, previous, key_count),
+            Insn::HashDistinct { data },
+            restart.clone(),
+            goto(test + 1),
+            if_positive(left, target(scan.step)),
+        ];
+        let prefix = (0..columns).map(|column| read_column(scan.cursor, column, key + column));
+        programs::append(program, block.into_iter().chain(prefix));
         let past = Bound {
             register: key,
             count: columns,

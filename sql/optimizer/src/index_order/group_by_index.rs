@@ -8,31 +8,25 @@
 //! The groups then come in the order of that index, as in SQLite. The engine reorders the terms only to match ORDER BY.
 
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
-use turso_parser::ast::{OneSelect, Select};
+use ferrolite_sql_syntax::ast::visit::Result;
+use turso_parser::ast::Select;
 
 use super::join_order_for_limit::ordered_path;
 use super::query::{self, Key, Query};
+use crate::ast::clauses;
 
-pub(crate) struct GroupByIndex;
-
-impl Visitor for GroupByIndex {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        if select.order_by.is_empty()
-            && matches!(&select.body.select, OneSelect::Select { group_by: Some(it), .. } if it.exprs.len() > 1)
-            && let Some(positions) = query::analyse_terms(select, outer, positions)?
-            && let OneSelect::Select {
-                group_by: Some(group_by),
-                ..
-            } = &mut select.body.select
-        {
-            let terms = positions
-                .iter()
-                .filter_map(|at| group_by.exprs.get(*at).cloned());
-            group_by.exprs = terms.collect();
-        }
-        Ok(())
+pub(crate) fn rewrite(select: &mut Select, outer: &Scope<'_>) -> Result {
+    if select.order_by.is_empty()
+        && clauses::group_by(&select.body.select).is_some_and(|it| it.exprs.len() > 1)
+        && let Some(positions) = query::analyse_terms(select, outer, positions)?
+        && let Some(group_by) = clauses::group_by_mut(&mut select.body.select)
+    {
+        let terms = positions
+            .iter()
+            .filter_map(|at| group_by.exprs.get(*at).cloned());
+        group_by.exprs = terms.collect();
     }
+    Ok(())
 }
 
 /// Returns the written positions of the terms in their new order.

@@ -12,13 +12,12 @@
 //! If the rowid is the first term, they are removed even without LIMIT, which saves a sort of all rows.
 
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, Select, SortOrder, SortedColumn};
+use ferrolite_sql_syntax::ast::visit::Result;
+use turso_parser::ast::{Expr, Select, SortOrder, SortedColumn};
 
 use super::join_order_for_limit;
 use super::query::{self, Clauses, Key, Operand, Query, Set, Test};
-
-pub(crate) struct GroupByRowid;
+use crate::ast::clauses::{self, scope_of};
 
 /// The new terms of GROUP BY, of which the last is the rowid.
 struct Groups {
@@ -27,69 +26,39 @@ struct Groups {
     added: Option<SortOrder>,
 }
 
-impl Visitor for GroupByRowid {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let sorted = select.order_by.len();
-        if matches!(
-            select.body.select,
-            OneSelect::Select {
-                group_by: Some(_),
-                ..
-            }
-        ) && let Some(Groups { terms, added }) =
+pub(crate) fn rewrite(select: &mut Select, outer: &Scope<'_>) -> Result {
+    let sorted = select.order_by.len();
+    if clauses::group_by(&select.body.select).is_some()
+        && let Some(Groups { terms, added }) =
             query::analyse(select, outer, |it| groups(it, sorted))?
-            && let OneSelect::Select {
-                group_by: Some(group_by),
-                ..
-            } = &mut select.body.select
-        {
-            select.order_by.truncate(terms.len());
-            let rowid = terms.last().zip(added);
-            select
-                .order_by
-                .extend(rowid.map(|(rowid, order)| SortedColumn {
-                    expr: Box::new(rowid.clone()),
-                    order: Some(order),
-                    nulls: None,
-                }));
-            group_by.exprs = terms.into_iter().map(Box::new).collect();
-        } else if is_grouped_by_first(select, outer) == Some(true)
-            && let OneSelect::Select {
-                group_by: Some(group_by),
-                ..
-            } = &mut select.body.select
-        {
-            group_by.exprs.truncate(1);
-        }
-        Ok(())
+        && let Some(group_by) = clauses::group_by_mut(&mut select.body.select)
+    {
+        select.order_by.truncate(terms.len());
+        let rowid = terms.last().zip(added);
+        select
+            .order_by
+            .extend(rowid.map(|(rowid, order)| SortedColumn {
+                expr: Box::new(rowid.clone()),
+                order: Some(order),
+                nulls: None,
+            }));
+        group_by.exprs = terms.into_iter().map(Box::new).collect();
+    } else if is_grouped_by_first(select, outer) == Some(true)
+        && let Some(group_by) = clauses::group_by_mut(&mut select.body.select)
+    {
+        group_by.exprs.truncate(1);
     }
+    Ok(())
 }
 
 /// Whether the first term of GROUP BY is a rowid that determines the others, and ORDER BY does not reorder those.
 fn is_grouped_by_first(select: &Select, outer: &Scope<'_>) -> Option<bool> {
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        where_clause,
-        group_by: Some(group_by),
-        ..
-    } = &select.body.select
-    else {
-        return None;
-    };
-    if group_by.exprs.len() < 2 || !select.body.compounds.is_empty() {
+    let clauses = Clauses::of(&select.body.select, &select.order_by)?;
+    if clauses.group_by.len() < 2 || !select.body.compounds.is_empty() {
         return None;
     }
     let around = Scope::for_query(select, outer);
-    let mut scope = Scope::within(&around);
-    scope.add_from(from);
-    let clauses = Clauses {
-        columns,
-        from,
-        condition: where_clause.as_deref(),
-        group_by: &group_by.exprs,
-        order_by: &select.order_by,
-    };
+    let scope = scope_of(clauses.from, &around);
     let query = clauses.analyse(&scope)?;
     let terms: Vec<_> = query.group_terms().collect::<Option<_>>()?;
     let first = terms.first().filter(|it| it.operand == Operand::Rowid)?;

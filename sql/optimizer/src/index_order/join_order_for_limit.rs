@@ -25,6 +25,7 @@ use turso_parser::ast::{
 
 use super::access_path::{AccessPath, Order};
 use super::query::{self, Key, Query, Set, Term, Test};
+use crate::ast::clauses;
 
 /// An index that provides the order may read this many times the rows of the best filter. As in SQLite, it loses to a
 /// bound on one side only where it is the sole table and each row costs a lookup.
@@ -70,10 +71,7 @@ impl Visitor for JoinOrderForLimit {
 
 /// Removes the parentheses around the first joins of a query, which have no effect. Returns their number.
 fn remove_parentheses(one: &mut OneSelect) -> usize {
-    let OneSelect::Select {
-        from: Some(from), ..
-    } = one
-    else {
+    let Some((from, _)) = clauses::from_mut(one) else {
         return 0;
     };
     let mut removed = 0;

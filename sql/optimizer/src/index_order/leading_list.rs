@@ -8,13 +8,14 @@
 //!
 //! INDEXED BY rules out that search, so the other conditions are hidden from the engine instead.
 
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
-use ferrolite_sql_syntax::ast::{chains, properties};
-use turso_parser::ast::{Expr, Operator, UnaryOperator};
+use turso_parser::ast::{Expr, UnaryOperator};
 
 use super::access_path::AccessPath;
 use super::query::{Query, Test};
 use crate::access_paths::narrow_index::column_name;
+use crate::conditions::{conjuncts, in_operand, set_conjuncts};
 
 /// Returns the first column of `best`, if it has the only list of a query on one table, and begins no other path.
 pub(super) fn listed_column(
@@ -38,9 +39,7 @@ pub(super) fn listed_column(
 
 /// Leaves the list on a column as the only comparison by which the engine can search.
 pub(super) fn search_list(condition: &mut Expr, column: &str) {
-    let mut parts = Vec::new();
-    properties::parts(condition, &mut parts);
-    let terms = parts.into_iter().map(|part| match part {
+    let terms = conjuncts(condition).into_iter().map(|part| match part {
         Expr::Unary(UnaryOperator::Positive, list)
             if matches!(unwrapped(list), Expr::InList { .. }) && is_list_of(list, column) =>
         {
@@ -51,12 +50,11 @@ pub(super) fn search_list(condition: &mut Expr, column: &str) {
         }
         _ => part.clone(),
     });
-    if let Some(rewritten) = chains::chain(terms.collect(), Operator::And) {
-        *condition = rewritten;
-    }
+    let terms = terms.collect();
+    set_conjuncts(condition, terms);
 }
 
 fn is_list_of(term: &Expr, column: &str) -> bool {
-    matches!(unwrapped(term), Expr::InList { lhs, not: false, .. } | Expr::InSelect { lhs, not: false, .. }
-        if column_name(lhs).is_some_and(|name| name.eq_ignore_ascii_case(column)))
+    let name = in_operand(unwrapped(term)).and_then(column_name);
+    name.is_some_and(|name| name.eq_ignore_ascii_case(column))
 }

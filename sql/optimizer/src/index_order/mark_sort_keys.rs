@@ -11,12 +11,12 @@
 
 use ferrolite_sql_functions as functions;
 use ferrolite_sql_functions::SORT_KEYS;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, Select};
+use turso_parser::ast::{Expr, Select};
 
 use super::query::{self, Query};
+use crate::ast::clauses;
 
 /// Further keys rarely end a scan earlier.
 const MAX_KEYS: usize = 8;
@@ -35,10 +35,9 @@ impl Visitor for MarkSortKeys {
     fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         if !select.order_by.is_empty()
             && let Some(markers) = query::analyse(select, outer, markers)?
-            && let OneSelect::Select { where_clause, .. } = &mut select.body.select
         {
             for marker in markers {
-                *where_clause = properties::both(where_clause.take(), Some(Box::new(marker)));
+                clauses::add_condition(&mut select.body.select, marker);
             }
         }
         Ok(())

@@ -17,7 +17,7 @@
 
 use std::ops::Range;
 
-use ferrolite_sql_bytecode::instructions::key_info;
+use ferrolite_sql_bytecode::instructions::{compare_keys, if_true, jump, key_info};
 use ferrolite_sql_bytecode::programs::{self, address, at, goto, instructions, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, SorterOpenData};
 use ferrolite_sql_functions::{ORDERED_KEYS, SORT_KEYS};
@@ -297,30 +297,17 @@ impl Exit {
             arguments,
             otherwise,
         } = &self.marker;
-        let (stay, leave) = (target(address + 2), target(*otherwise));
+        let (stay, leave) = (address + 2, *otherwise);
         let mut key_info = key_info(sorter);
         // A row that equals the bound matters only if there are further sort keys.
         let is_complete = arguments.len() == key_info.len();
         key_info.truncate(arguments.len());
-        let test = Insn::If {
-            reg: has_bound,
-            target_pc: target(programs::len(program)),
-            jump_if_null: false,
-        };
+        let test = if_true(has_bound, target(programs::len(program)));
         programs::replace(program, *address, test)?;
         programs::replace(program, address + 1, Insn::Noop)?;
-        let compare = Insn::Compare {
-            start_reg_a: arguments.start,
-            start_reg_b: bound,
-            count: key_info.len(),
-            key_info,
-        };
-        let jump = Insn::Jump {
-            target_pc_lt: stay,
-            target_pc_eq: if is_complete { leave } else { stay },
-            target_pc_gt: leave,
-        };
-        programs::append(program, [compare, jump]);
+        let compare = compare_keys(arguments.start, bound, key_info);
+        let if_equal = if is_complete { leave } else { stay };
+        programs::append(program, [compare, jump(stay, if_equal, leave)]);
         Ok(())
     }
 }

@@ -11,61 +11,42 @@
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::{Scope, aliased_in};
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, Select, SelectTable, UnaryOperator};
+use ferrolite_sql_syntax::ast::visit::Result;
+use turso_parser::ast::{Expr, Select, UnaryOperator};
 
 use super::access_path::AccessPath;
 use super::join_order_for_limit::MAX_EXCESS;
 use super::query::{Clauses, Query};
 use crate::access_paths::statistics;
+use crate::ast::clauses::{self, scope_of};
 
-pub(crate) struct PreferPartialIndex;
-
-impl Visitor for PreferPartialIndex {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        if should_sort(select, outer) == Some(true)
-            && let Some(first) = select.order_by.first_mut()
-        {
-            *first.expr = Expr::Unary(UnaryOperator::Positive, first.expr.clone());
-        }
-        Ok(())
+pub(crate) fn rewrite(select: &mut Select, outer: &Scope<'_>) -> Result {
+    if should_sort(select, outer) == Some(true)
+        && let Some(first) = select.order_by.first_mut()
+    {
+        *first.expr = Expr::Unary(UnaryOperator::Positive, first.expr.clone());
     }
+    Ok(())
 }
 
 fn should_sort(select: &Select, outer: &Scope<'_>) -> Option<bool> {
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        where_clause: Some(condition),
-        group_by: None,
-        ..
-    } = &select.body.select
-    else {
-        return None;
-    };
-    let SelectTable::Table(table, _, None) = &*from.select else {
+    let one = &select.body.select;
+    let clauses = Clauses::of(one, &select.order_by).filter(|it| it.condition.is_some())?;
+    let ((table, None), None) = (clauses::only_table(clauses.from)?, clauses::group_by(one)) else {
         return None;
     };
     // After a `+`, a name would refer to a column rather than an alias.
     let is_column = match &*select.order_by.first()?.expr {
-        Expr::Id(name) => aliased_in(columns, name.as_str()).is_none(),
+        Expr::Id(name) => aliased_in(clauses.columns, name.as_str()).is_none(),
         term => matches!(term, Expr::Qualified(..)),
     };
     let mut indexes = outer.schema.get_indices(MAIN, table.name.as_str());
-    let is_alone = from.joins.is_empty() && select.body.compounds.is_empty();
+    let is_alone = select.body.compounds.is_empty();
     if !is_column || !is_alone || !indexes.any(|it| it.where_clause.is_some()) {
         return None;
     }
     let around = Scope::for_query(select, outer);
-    let mut scope = Scope::within(&around);
-    scope.add_from(from);
-    let clauses = Clauses {
-        columns,
-        from,
-        condition: Some(condition),
-        group_by: &[],
-        order_by: &select.order_by,
-    };
+    let scope = scope_of(clauses.from, &around);
     is_partial_index_better(&clauses.analyse(&scope)?)
 }
 

@@ -2,7 +2,6 @@
 //!
 //! Names need not be qualified. A query with a name that cannot be resolved is not analysed.
 
-mod comparisons;
 mod conditions;
 mod keys;
 mod names;
@@ -17,7 +16,9 @@ use turso_parser::ast::{
     SelectTable, SortedColumn, UnaryOperator,
 };
 
-pub(super) use comparisons::Test;
+use crate::ast::clauses::{self, scope_of};
+
+pub(super) use crate::conditions::comparisons::Test;
 pub(super) use conditions::{Conditions, Term};
 pub(super) use keys::Key;
 pub(super) use names::Operand;
@@ -39,13 +40,11 @@ pub(super) struct Query<'a> {
     /// CROSS JOIN or USING fixes the order of the tables.
     pub(super) is_fixed: bool,
     scope: &'a Scope<'a>,
-    columns: &'a [ResultColumn],
-    order_by: &'a [SortedColumn],
-    group_by: &'a [Box<Expr>],
-    condition: Option<&'a Expr>,
+    clauses: Clauses<'a>,
 }
 
 /// The parts of a query that are analysed.
+#[derive(Clone, Copy)]
 pub(super) struct Clauses<'a> {
     pub(super) columns: &'a [ResultColumn],
     pub(super) from: &'a FromClause,
@@ -55,14 +54,25 @@ pub(super) struct Clauses<'a> {
 }
 
 impl<'a> Clauses<'a> {
+    /// Returns `None` for an arm without FROM.
+    pub(super) fn of(one: &'a OneSelect, order_by: &'a [SortedColumn]) -> Option<Self> {
+        Some(Self {
+            columns: clauses::columns(one),
+            from: clauses::from(one)?,
+            condition: clauses::condition(one),
+            group_by: clauses::group_by(one).map_or(&[], |it| &it.exprs),
+            order_by,
+        })
+    }
+
     /// Analyses a query with or without LIMIT, whose tables are those of `scope`.
     pub(super) fn analyse(&self, scope: &'a Scope<'a>) -> Option<Query<'a>> {
         let mut query = self.empty(scope);
-        query.add_tables(self.from)?;
+        query.add_tables()?;
         if query.add_keys().is_none() {
             query.keys.clear();
         }
-        query.add_conditions(self.from, self.condition)?;
+        query.add_conditions()?;
         Some(query)
     }
 
@@ -76,10 +86,7 @@ impl<'a> Clauses<'a> {
             sorts_groups: false,
             is_fixed: false,
             scope,
-            columns: self.columns,
-            order_by: self.order_by,
-            group_by: self.group_by,
-            condition: self.condition,
+            clauses: *self,
         }
     }
 }
@@ -101,22 +108,15 @@ pub(super) struct QueryTable<'a> {
 
 /// Whether a query has a LIMIT, and an order or a join.
 pub(crate) fn may_apply(select: &Select) -> bool {
-    let (
-        Some(limit),
-        OneSelect::Select {
-            from: Some(from),
-            group_by,
-            ..
-        },
-    ) = (&select.limit, &select.body.select)
-    else {
+    let one = &select.body.select;
+    let (Some(limit), Some(from)) = (&select.limit, clauses::from(one)) else {
         return false;
     };
     let is_join = !from.joins.is_empty() || matches!(*from.select, SelectTable::Sub(..));
     let is_negative = matches!(*limit.expr, Expr::Unary(UnaryOperator::Negative, _));
     !is_negative
         && select.body.compounds.is_empty()
-        && (!select.order_by.is_empty() || group_by.is_some() || is_join)
+        && (!select.order_by.is_empty() || clauses::group_by(one).is_some() || is_join)
 }
 
 /// Returns what `decide` concludes about a query, if the query can stop early.
@@ -146,59 +146,37 @@ fn analyse_with<T>(
     if !may_apply(select) || reads_all_rows(select, outer.schema)? {
         return Ok(None);
     }
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        where_clause,
-        group_by,
-        ..
-    } = &select.body.select
-    else {
+    let Some(clauses) = Clauses::of(&select.body.select, &select.order_by) else {
         return Ok(None);
     };
     let around = Scope::for_query(select, outer);
-    let mut scope = Scope::within(&around);
-    scope.add_from(from);
-    let clauses = Clauses {
-        columns,
-        from,
-        condition: where_clause.as_deref(),
-        group_by: group_by.as_ref().map_or(&[], |it| &it.exprs),
-        order_by: &select.order_by,
-    };
+    let scope = scope_of(clauses.from, &around);
     let mut query = clauses.empty(&scope);
-    let is_known = query.add_tables(from).is_some()
+    let is_known = query.add_tables().is_some()
         && add_keys(&mut query).is_some()
-        && query.add_conditions(from, clauses.condition).is_some();
+        && query.add_conditions().is_some();
     Ok(is_known.then(|| decide(&query)).flatten())
 }
 
 /// Whether a query has window functions, or aggregates without GROUP BY.
 fn reads_all_rows(select: &mut Select, schema: &Schema) -> Result<bool> {
-    let OneSelect::Select {
-        columns, group_by, ..
-    } = &mut select.body.select
-    else {
+    let OneSelect::Select { columns, .. } = &mut select.body.select else {
         return Ok(true);
     };
     let sorted = select.order_by.iter_mut().map(|term| &mut *term.expr);
     let computed = properties::shown(columns).chain(sorted);
     let look = ExprProperties::at(computed.filter(|it| !patterns::is_column(it)), schema)?;
-    Ok(look.windows
-        || group_by
-            .as_ref()
-            .map_or(look.direct_aggregates, |it| it.exprs.is_empty()))
+    let group_by = clauses::group_by(&select.body.select);
+    Ok(look.windows || group_by.map_or(look.direct_aggregates, |it| it.exprs.is_empty()))
 }
 
 impl<'a> Query<'a> {
-    fn add_tables(&mut self, from: &'a FromClause) -> Option<()> {
-        let sources = &self.scope.sources;
+    fn add_tables(&mut self) -> Option<()> {
+        let (from, sources) = (self.clauses.from, &self.scope.sources);
         if sources.len() != from.joins.len() + 1 || sources.len() > Set::BITS as usize {
             return None;
         }
-        let joined = from.joins.iter().map(|join| (&*join.table, join.operator));
-        let written = std::iter::once((&*from.select, JoinOperator::Comma)).chain(joined);
-        for ((written, operator), source) in written.zip(sources) {
+        for ((written, operator), source) in clauses::tables(from).zip(sources) {
             let is_natural = matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
             if properties::is_right(operator) || matches!(written, SelectTable::Sub(..)) {
                 return None;

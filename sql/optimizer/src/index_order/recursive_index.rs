@@ -11,16 +11,16 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{
-    JoinOperator, JoinedSelectTable, Name, OneSelect, ResultColumn, Select, SelectTable, With,
+    JoinOperator, JoinedSelectTable, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt, With,
 };
 
 use super::query::{Clauses, Operand, Query, QueryTable, Term, Test};
+use crate::ast::clauses::{self, scope_of};
+use crate::ast::visitors::each_scoped_query;
 use crate::flatten_subqueries::MAX_TABLES;
 use crate::materialize_subqueries::seemingly_many;
-
-pub(crate) struct RecursiveIndex;
 
 /// Whether a query is a compound in which a later arm has a join.
 pub(crate) fn may_apply(select: &Select) -> bool {
@@ -28,17 +28,20 @@ pub(crate) fn may_apply(select: &Select) -> bool {
     arms.any(|arm| matches!(&arm.select, OneSelect::Select { from: Some(from), .. } if !from.joins.is_empty()))
 }
 
-impl Visitor for RecursiveIndex {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    if let Some(Some(with)) = properties::with_of(stmt) {
+        rewrite_steps(with, scope);
+    }
+    each_scoped_query(stmt, scope, |select, outer| {
         if let Some(with) = &mut select.with {
-            rewrite(with, outer);
+            rewrite_steps(with, outer);
         }
         Ok(())
-    }
+    })
 }
 
 /// Rewrites the recursive steps of the tables that a WITH defines.
-pub(crate) fn rewrite(with: &mut With, outer: &Scope<'_>) {
+fn rewrite_steps(with: &mut With, outer: &Scope<'_>) {
     if !with.ctes.iter().any(|table| may_apply(&table.select)) {
         return;
     }
@@ -55,34 +58,16 @@ pub(crate) fn rewrite(with: &mut With, outer: &Scope<'_>) {
 
 /// Returns the positions of the recursive table, and of a table that only an automatic index can find by its columns.
 fn first_tables(step: &OneSelect, name: &Name, defined: &Scope<'_>) -> Option<[usize; 2]> {
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        where_clause,
-        ..
-    } = step
-    else {
-        return None;
-    };
-    let written = || std::iter::once(&from.select).chain(from.joins.iter().map(|it| &it.table));
-    let recursive = written().position(|table| {
-        matches!(&**table, SelectTable::Table(own, ..)
+    let mut clauses = Clauses::of(step, &[])?;
+    clauses.group_by = &[];
+    let recursive = clauses::tables(clauses.from).position(|(table, _)| {
+        matches!(table, SelectTable::Table(own, ..)
             if own.namespace.is_none() && own.name.as_str().eq_ignore_ascii_case(name.as_str()))
     })?;
-    if columns.iter().any(|it| matches!(it, ResultColumn::Star))
-        || from.joins.len() + 1 >= MAX_TABLES
-    {
+    if clauses.columns.contains(&ResultColumn::Star) || clauses.from.joins.len() + 1 >= MAX_TABLES {
         return None;
     }
-    let mut scope = Scope::within(defined);
-    scope.add_from(from);
-    let clauses = Clauses {
-        columns,
-        from,
-        condition: where_clause.as_deref(),
-        group_by: &[],
-        order_by: &[],
-    };
+    let scope = scope_of(clauses.from, defined);
     let query = clauses.analyse(&scope).filter(|it| !it.is_fixed)?;
     let is_known = |term: &&Term<'_>| term.needs & !(1 << recursive) == 0;
     let inner = || query.tables.iter().filter(|table| !table.is_left);

@@ -9,13 +9,14 @@
 //! keys. An index can then provide the order without containing them.
 
 use ferrolite_sql_syntax::ast::equivalence::is_same;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::core;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, Operator, Select};
+use turso_parser::ast::{Expr, Operator, Select};
 
 use super::query::{self, Key, Operand, Query, Test};
+use crate::ast::clauses;
+use crate::conditions::conjuncts;
 
 #[derive(Default)]
 pub(crate) struct RedundantSortKeys {
@@ -30,10 +31,7 @@ impl Visitor for RedundantSortKeys {
                 query::analyse_terms(select, outer, |it| Some(needed(it)))?
         {
             self.done += retain(&mut select.order_by, &sorted);
-            if let OneSelect::Select {
-                group_by: Some(group_by),
-                ..
-            } = &mut select.body.select
+            if let Some(group_by) = clauses::group_by_mut(&mut select.body.select)
                 && grouped.contains(&true)
             {
                 self.done += retain(&mut group_by.exprs, &grouped);
@@ -45,21 +43,12 @@ impl Visitor for RedundantSortKeys {
 
 /// Whether a query has several keys, or a single one that WHERE compares for equality.
 fn may_apply(select: &Select) -> bool {
-    let OneSelect::Select {
-        where_clause,
-        group_by,
-        ..
-    } = &select.body.select
-    else {
-        return false;
-    };
-    match (select.order_by.as_slice(), where_clause) {
+    let one = &select.body.select;
+    match (select.order_by.as_slice(), clauses::condition(one)) {
         ([_, _, ..], _) => true,
-        (_, Some(_)) if group_by.as_ref().is_some_and(|it| it.exprs.len() > 1) => true,
+        (_, Some(_)) if clauses::group_by(one).is_some_and(|it| it.exprs.len() > 1) => true,
         ([only], Some(condition)) => {
-            let mut parts = Vec::new();
-            properties::parts(condition, &mut parts);
-            parts.into_iter().any(|part| {
+            conjuncts(condition).into_iter().any(|part| {
                 matches!(part, Expr::Binary(left, Operator::Equals | Operator::Is, _) if is_same(left, core(&only.expr)))
             })
         }

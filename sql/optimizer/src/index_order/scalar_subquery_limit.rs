@@ -6,10 +6,11 @@
 //! ```
 
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, Limit, Literal};
+use ferrolite_sql_syntax::ast::visit::Result;
+use turso_parser::ast::{Expr, Stmt};
 
-pub(crate) struct ScalarSubqueryLimit;
+use crate::ast::build::{limit, number};
+use crate::ast::visitors::each_expr;
 
 /// Whether an expression is such a subquery.
 pub(crate) fn may_apply(expr: &Expr) -> bool {
@@ -17,18 +18,12 @@ pub(crate) fn may_apply(expr: &Expr) -> bool {
         if query.limit.is_none() && !query.order_by.is_empty() && query.body.compounds.is_empty())
 }
 
-impl Visitor for ScalarSubqueryLimit {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    each_expr(stmt, scope, |expr| {
         if may_apply(expr)
             && let Expr::Subquery(query) = expr
         {
-            query.limit = Some(Limit {
-                expr: Box::new(Expr::Literal(Literal::Numeric("1".to_owned()))),
-                offset: None,
-            });
+            query.limit = Some(limit(number(1)));
         }
-        Ok(Descend::Yes)
-    }
+    })
 }

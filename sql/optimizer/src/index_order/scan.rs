@@ -11,7 +11,7 @@ use ferrolite_sql_bytecode::seeks::Bound;
 use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram};
 use limbo_core::schema::Index;
 
-pub(crate) use loads::{Load, loads};
+pub(crate) use loads::{Load, loaded_by, loads};
 
 /// A loop as the engine compiles it: a seek, the code of the end key, the test of the end key, the body, and a step.
 pub(crate) struct Scan {

@@ -14,8 +14,11 @@ use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use ferrolite_sql_syntax::expansion::Measured;
-use turso_parser::ast::{Expr, FromClause, OneSelect, ResultColumn, SelectTable, Stmt, Update};
+use turso_parser::ast::{Expr, SelectTable, Stmt, Update};
 
+use crate::ast::build::select_from;
+use crate::ast::clauses;
+use crate::ast::visitors::each_expr;
 use crate::qualify_names;
 
 /// Each subquery has its own work limit, so only this many are optimized.
@@ -56,9 +59,7 @@ pub(crate) fn rewrite(
         remaining: MAX_SUBQUERIES,
     };
     for set in sets {
-        let mut filtered = FilteredIn(false);
-        visit::expr(&mut set.expr, scope, &mut filtered)?;
-        if !filtered.0 {
+        if !has_filtered_in(&mut set.expr, scope)? {
             visit::expr(&mut set.expr, scope, &mut rule)?;
         }
     }
@@ -72,19 +73,14 @@ pub(crate) fn rewrite(
 }
 
 /// Looks for an IN whose subquery is more than a whole table. SQLite reads the index of a whole table in place.
-struct FilteredIn(bool);
-
-impl Visitor for FilteredIn {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+fn has_filtered_in(value: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
+    let mut found = false;
+    each_expr(value, scope, |expr| {
         if let Expr::InSelect { rhs, .. } = expr {
-            self.0 |= !matches!(&rhs.body.select,
-                OneSelect::Select { from: Some(from), where_clause: None, .. }
-                    if from.joins.is_empty() && matches!(*from.select, SelectTable::Table(..)));
+            found |= !clauses::reads_whole_table(&rhs.body.select);
         }
-        Ok(Descend::Yes)
-    }
+    })?;
+    Ok(found)
 }
 
 struct CorrelatedJoins<'s> {
@@ -109,23 +105,13 @@ impl Visitor for CorrelatedJoins<'_> {
         if qualify_names::name(&mut Stmt::Select((**query).clone()), self.statement).is_ok() {
             return Ok(Descend::No);
         }
-        let from = FromClause {
-            select: Box::new(self.target.clone()),
-            joins: Vec::new(),
-        };
-        let columns = vec![ResultColumn::Expr(Box::new(expr.clone()), None)];
-        let mut whole = Stmt::Select(properties::alone(properties::plain(columns, Some(from))));
+        let mut whole = Stmt::Select(select_from(expr.clone(), self.target.clone()));
         crate::rewrite(&mut whole, self.statement, self.measured, self.trace)?;
         if let Stmt::Select(optimized) = &mut whole
-            && let OneSelect::Select {
-                columns,
-                from: Some(from),
-                ..
-            } = &mut optimized.body.select
             && optimized.with.is_none()
-            && from.joins.is_empty()
-            && *from.select == self.target
-            && let Some(result) = properties::shown(columns).next()
+            && let one = &mut optimized.body.select
+            && clauses::from(one).is_some_and(|it| it.joins.is_empty() && *it.select == self.target)
+            && let Some(result) = properties::shown(clauses::columns_mut(one)).next()
         {
             std::mem::swap(expr, result);
         }

@@ -8,8 +8,9 @@ use std::rc::Rc;
 
 use super::keys::Key;
 use super::sources::{Join, Rows, Set, Source};
-use super::terms::{Choice, Filter, Term, Test};
+use super::terms::{Choice, Filter, Term};
 use crate::access_paths::statistics::MIN_SKIPPED_ROWS;
+use crate::conditions::comparisons::Test;
 
 const TABLE_ROWS: f64 = 1e6;
 /// The rows per value of a column that is not unique.
@@ -489,7 +490,7 @@ impl<'j> Step<'j> {
 
     fn has_equality(&self) -> bool {
         let mut terms = self.by.iter();
-        terms.any(|term| matches!(term.test, Test::OneOf(_)))
+        terms.any(|term| term.test.values().is_some())
     }
 
     fn discount(&self) -> f64 {
@@ -517,10 +518,7 @@ fn search<'j>(source: &'j Source, key: &'j Key, terms: &[&'j Term]) -> Option<St
     }
     for column in &key.columns {
         let about = || terms.iter().copied().filter(|term| term.column == *column);
-        let listed = about().filter_map(|term| match term.test {
-            Test::OneOf(values) => Some((values, term)),
-            Test::Above | Test::Below => None,
-        });
+        let listed = about().filter_map(|term| Some((term.test.values()?, term)));
         if let Some((values, term)) = listed.min_by_key(|(values, _)| *values) {
             by.push(term);
             seeks *= f64::from(values);

@@ -13,57 +13,33 @@
 
 use std::collections::BTreeSet;
 
+use ferrolite_sql_syntax::ast::chains;
 use ferrolite_sql_syntax::ast::patterns::is_literal_or_parameter;
-use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use ferrolite_sql_syntax::ast::{chains, properties};
-use turso_parser::ast::{Expr, OneSelect, Operator, Select, Stmt};
+use ferrolite_sql_syntax::ast::visit::Result;
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, FromClause, Operator};
 
-use super::terms::comparisons;
+use crate::conditions::comparisons::comparisons;
+use crate::conditions::conjuncts_of;
 
 /// An OR with more comparisons is left alone.
 const MAX_TERMS: usize = 64;
 
 /// Returns the number of changes.
-pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<usize> {
-    let mut rule = FactorDisjunctions { done: 0 };
-    visit::statement(stmt, scope, &mut rule)?;
-    Ok(rule.done)
-}
-
-struct FactorDisjunctions {
-    done: usize,
-}
-
-impl Visitor for FactorDisjunctions {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for one in properties::members(select) {
-            let OneSelect::Select {
-                from: Some(from),
-                where_clause: Some(condition),
-                ..
-            } = one
-            else {
-                continue;
-            };
-            let mut parts = Vec::new();
-            properties::parts(condition, &mut parts);
-            let factors: Vec<_> = parts.iter().map(|part| factored(part)).collect();
-            if from.joins.is_empty() || factors.iter().all(Option::is_none) {
-                continue;
-            }
-            let all = parts.into_iter().zip(factors);
-            let terms =
-                all.flat_map(|(part, factors)| factors.unwrap_or_else(|| vec![part.clone()]));
-            if let Some(chain) = chains::chain(terms.collect(), Operator::And) {
-                **condition = chain;
-                self.done += 1;
-            }
-        }
-        Ok(())
+pub(crate) fn rewrite(
+    from: &mut FromClause,
+    condition: &mut Option<Box<Expr>>,
+    _: &Schema,
+) -> Result<usize> {
+    let parts = conjuncts_of(condition.as_deref());
+    let factors: Vec<_> = parts.iter().map(|part| factored(part)).collect();
+    if from.joins.is_empty() || factors.iter().all(Option::is_none) {
+        return Ok(0);
     }
+    let all = parts.into_iter().zip(factors);
+    let terms = all.flat_map(|(part, factors)| factors.unwrap_or_else(|| vec![part.clone()]));
+    *condition = chains::chain(terms.collect(), Operator::And).map(Box::new);
+    Ok(1)
 }
 
 /// Returns the conjuncts that replace an OR, if there are several.
@@ -106,8 +82,9 @@ fn disjunction(sides: &[Vec<Expr>], keeps: impl Fn(&Expr) -> bool) -> Option<Exp
 fn compared_tables(term: &Expr) -> Option<BTreeSet<String>> {
     let mut tables = BTreeSet::new();
     let compared = comparisons(term);
-    for (operand, _, values) in &compared {
-        for it in std::iter::once(*operand).chain(values) {
+    for comparison in &compared {
+        let values = comparison.values.iter().map(|it| &**it);
+        for it in std::iter::once(comparison.operand).chain(values) {
             match it {
                 Expr::Qualified(table, _) => tables.extend([table.as_str().to_owned()]),
                 value if is_literal_or_parameter(value) => {}
@@ -115,5 +92,5 @@ fn compared_tables(term: &Expr) -> Option<BTreeSet<String>> {
             }
         }
     }
-    (!compared.is_empty()).then_some(tables)
+    (!compared.is_empty() && !matches!(term, Expr::InSelect { .. })).then_some(tables)
 }

@@ -3,7 +3,7 @@
 use ferrolite_sql_bytecode::CollationSeq;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
-use ferrolite_sql_syntax::ast::properties::{self};
+use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::is_rowid;
 use ferrolite_sql_syntax::ast::tables::keys_of;
 use limbo_core::schema::{EXPR_INDEX_SENTINEL, IndexColumn, Schema, Table};
@@ -11,6 +11,7 @@ use turso_parser::ast::{Expr, Literal, Operator};
 
 use super::terms::{Filter, Term};
 use crate::access_paths::{narrow_index, statistics};
+use crate::conditions::conjuncts_of;
 
 /// The canonical name of the rowid, whatever the statement calls it.
 const ROWID: &str = "";
@@ -40,10 +41,7 @@ impl Key {
 
     /// Whether the key appears to have all rows that meet these conditions. The engine decides whether it does.
     pub(super) fn is_complete(&self, filters: &[Filter], terms: &[Term]) -> bool {
-        let mut parts = Vec::new();
-        if let Some(predicate) = &self.predicate {
-            properties::parts(predicate, &mut parts);
-        }
+        let parts = conjuncts_of(self.predicate.as_ref());
         let is_compared = |operand: &Expr| {
             let mut terms = terms.iter().filter(|term| !term.finds_null());
             matches!(operand, Expr::Id(name) if terms.any(|it| it.column.eq_ignore_ascii_case(name.as_str())))

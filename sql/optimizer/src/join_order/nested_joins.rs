@@ -10,47 +10,26 @@
 //!
 //! Names must be [qualified](crate::qualify_names).
 
-use std::collections::HashSet;
-
-use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
-use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Schema;
-use turso_parser::ast::{
-    Expr, FromClause, JoinOperator, JoinedSelectTable, OneSelect, Select, SelectTable, Stmt,
-};
+use turso_parser::ast::{Expr, FromClause, JoinOperator, JoinedSelectTable, SelectTable};
+
+use crate::ast::clauses;
 
 /// Returns the number of changes.
-pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<usize> {
-    let mut rule = NestedJoins { done: 0 };
-    visit::statement(stmt, scope, &mut rule)?;
-    Ok(rule.done)
-}
-
-struct NestedJoins {
-    done: usize,
-}
-
-impl Visitor for NestedJoins {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, scope: &Scope<'_>) -> Result {
-        for one in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from),
-                where_clause,
-                ..
-            } = one
-                && !properties::has_right(from)
-            {
-                while unnest(from, where_clause, scope.schema)? {
-                    self.done += 1;
-                }
-            }
+pub(crate) fn rewrite(
+    from: &mut FromClause,
+    condition: &mut Option<Box<Expr>>,
+    schema: &Schema,
+) -> Result<usize> {
+    let mut done = 0;
+    if !properties::has_right(from) {
+        while unnest(from, condition, schema)? {
+            done += 1;
         }
-        Ok(())
     }
+    Ok(done)
 }
 
 /// Removes one pair of parentheses. Returns whether there was one.
@@ -67,7 +46,7 @@ fn unnest(
     let Some(at) = from.joins.iter().position(is_nested) else {
         return Ok(false);
     };
-    let all = names(from);
+    let all = clauses::table_names(from);
     let Some(JoinedSelectTable {
         table, constraint, ..
     }) = from.joins.get_mut(at)
@@ -92,12 +71,4 @@ fn unnest(
     *condition = properties::both(properties::on(constraint.take()), condition.take());
     from.joins.splice(at..=at, tables);
     Ok(true)
-}
-
-fn names(from: &mut FromClause) -> HashSet<String> {
-    let mut names = HashSet::new();
-    from_clause::tables(from, &mut |table| {
-        names.extend(properties::called(table).map(|name| name.as_str().to_owned()));
-    });
-    names
 }

@@ -15,45 +15,25 @@ use std::collections::HashSet;
 
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use turso_parser::ast::{
-    Expr, FromClause, JoinOperator, JoinType, OneSelect, Select, SelectTable, Stmt,
-};
+use ferrolite_sql_syntax::ast::visit::Result;
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, FromClause, JoinOperator, JoinType, SelectTable};
 
-use super::terms::comparisons;
+use crate::conditions::comparisons::comparisons;
+use crate::conditions::conjuncts;
 use crate::flatten_subqueries::add_compared;
 
 /// Returns the number of changes.
-pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<usize> {
-    let mut rule = RightJoinToLeft { done: 0 };
-    visit::statement(stmt, scope, &mut rule)?;
-    Ok(rule.done)
+pub(crate) fn rewrite(
+    from: &mut FromClause,
+    condition: &mut Option<Box<Expr>>,
+    schema: &Schema,
+) -> Result<usize> {
+    let converted = condition.as_ref().and_then(|it| convert(from, it, schema));
+    Ok(usize::from(converted.is_some()))
 }
 
-struct RightJoinToLeft {
-    done: usize,
-}
-
-impl Visitor for RightJoinToLeft {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, scope: &Scope<'_>) -> Result {
-        for one in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from),
-                where_clause: Some(condition),
-                ..
-            } = one
-                && properties::has_right(from)
-            {
-                self.done += usize::from(convert(from, condition, scope).is_some());
-            }
-        }
-        Ok(())
-    }
-}
-
-fn convert(from: &mut FromClause, condition: &Expr, outer: &Scope<'_>) -> Option<()> {
+fn convert(from: &mut FromClause, condition: &Expr, schema: &Schema) -> Option<()> {
     let (join, others) = from.joins.split_first()?;
     let is_table = |table: &SelectTable| matches!(table, SelectTable::Table(..));
     let is_last = !others.iter().any(|it| properties::is_right(it.operator));
@@ -67,7 +47,7 @@ fn convert(from: &mut FromClause, condition: &Expr, outer: &Scope<'_>) -> Option
         if kind.contains(JoinType::RIGHT) && !kind.contains(JoinType::LEFT));
     let mut rejected = HashSet::new();
     add_compared(Some(condition), &mut rejected);
-    let searched = searched_tables(from, condition, outer);
+    let searched = searched_tables(from, condition, schema);
     let may_be_first =
         |name: &str| searched.contains(name) && (!is_full || rejected.contains(name));
     let swaps = may_be_first(right);
@@ -83,14 +63,12 @@ fn convert(from: &mut FromClause, condition: &Expr, outer: &Scope<'_>) -> Option
 }
 
 /// Returns the tables of which a condition compares an indexed column.
-fn searched_tables(from: &FromClause, condition: &Expr, outer: &Scope<'_>) -> HashSet<String> {
-    let mut scope = Scope::of(outer.schema);
+fn searched_tables(from: &FromClause, condition: &Expr, schema: &Schema) -> HashSet<String> {
+    let mut scope = Scope::of(schema);
     scope.add_from(from);
-    let mut parts = Vec::new();
-    properties::parts(condition, &mut parts);
-    let operands = parts.into_iter().flat_map(comparisons);
-    let tables = operands.filter_map(|(operand, ..)| match operand {
-        Expr::Qualified(table, _) if scope.column(operand)?.leads_index(scope.schema) => {
+    let compared = conjuncts(condition).into_iter().flat_map(comparisons);
+    let tables = compared.filter_map(|it| match it.operand {
+        Expr::Qualified(table, _) if scope.column(it.operand)?.leads_index(schema) => {
             Some(table.as_str().to_owned())
         }
         _ => None,

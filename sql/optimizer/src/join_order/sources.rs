@@ -15,10 +15,12 @@ use turso_parser::ast::{
 use super::cost::{Estimate, Plan};
 use super::keys::{self, Key};
 use super::terms::{
-    Choice, Filter, Term, Test, comparisons, has_choices, implied_equalities, is_null_test,
-    selectivity,
+    Choice, Filter, Term, has_choices, implied_equalities, is_null_test, selectivity,
 };
 use crate::access_paths::statistics;
+use crate::ast::clauses;
+use crate::conditions::comparisons::comparisons;
+use crate::conditions::conjuncts;
 use crate::push_down_predicates::PushDown;
 use crate::value_ranges::Ranges;
 use crate::{affinity, subquery_to_lateral};
@@ -133,12 +135,12 @@ impl Source {
 
     /// Returns the share of the rows that a term leaves, if the statistics tell.
     fn measured_selectivity(&self, term: &Term) -> Option<f64> {
-        let (Rows::Table { keys, count }, Test::OneOf(values)) = (&self.rows, term.test) else {
+        let Rows::Table { keys, count } = &self.rows else {
             return None;
         };
         let mut keys = keys.iter().filter(|key| key.predicate.is_none());
         let key = keys.find(|key| key.column(0) == term.column && !term.finds_null())?;
-        let rows = f64::from(values) * key.rows_per_value.first()?;
+        let rows = f64::from(term.test.values()?) * key.rows_per_value.first()?;
         Some((rows / (*count)?).min(1.0))
     }
 }
@@ -150,12 +152,7 @@ impl Join {
         push: &PushDown<'_>,
         ctes: &Ctes,
     ) -> Result<Option<Self>> {
-        let OneSelect::Select {
-            from: Some(from),
-            where_clause,
-            ..
-        } = one
-        else {
+        let Some((from, where_clause)) = clauses::from_mut(one) else {
             return Ok(None);
         };
         let is_written = properties::all_parts(from, None).is_some();
@@ -303,9 +300,7 @@ impl Join {
                 let bit: Set = 2 << before;
                 // A reference to a table further right is an error, and reordering must not hide it.
                 self.is_free &= self.about(on, push)? >> 1 < bit;
-                let mut parts = Vec::new();
-                properties::parts(on, &mut parts);
-                for condition in parts {
+                for condition in conjuncts(on) {
                     self.add_condition(condition, bit, false, push)?;
                 }
             }
@@ -382,9 +377,8 @@ impl Join {
             return Ok(Vec::new());
         }
         let terms_of_side = |side: &Expr| {
-            let (mut parts, mut terms) = (Vec::new(), Vec::new());
-            properties::parts(side, &mut parts);
-            for part in parts {
+            let mut terms = Vec::new();
+            for part in conjuncts(side) {
                 terms.extend(self.terms(part, chooses, false, push)?);
             }
             Ok(terms)
@@ -401,7 +395,12 @@ impl Join {
         push: &PushDown<'_>,
     ) -> Result<Vec<(Set, Term)>> {
         let mut terms = Vec::new();
-        for (written, test, mut values) in comparisons(condition) {
+        for comparison in comparisons(condition) {
+            let (written, test) = (comparison.operand, comparison.test);
+            let mut values = match condition {
+                Expr::InSelect { rhs, .. } => vec![Expr::Exists(rhs.clone())],
+                _ => comparison.values.iter().map(|it| (**it).clone()).collect(),
+            };
             let operand = unwrapped(properties::without_collation(written));
             let bit = self.about(operand, push)?;
             let look = ExprProperties::at(&mut values, push.schema)?;

@@ -6,10 +6,10 @@ use turso_parser::ast::{Expr, Literal, Operator};
 use super::sources::Set;
 use crate::access_paths::is_flag;
 use crate::affinity::Tables;
+use crate::conditions::comparisons::{Test, comparisons};
+use crate::conditions::{conjuncts, is_inequality};
 use crate::push_down_predicates::PushDown;
 
-/// The assumed number of rows of a subquery after IN.
-const LISTED: u32 = 25;
 /// The selectivity of an equality with a value, of a bound or another test that about half of the rows pass, and of any
 /// other condition.
 const ONE_VALUE: f64 = 0.01;
@@ -51,18 +51,10 @@ pub(super) struct Term {
     pub(super) can_push_down: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Test {
-    /// The column has one of this many values.
-    OneOf(u32),
-    Above,
-    Below,
-}
-
 impl Term {
     /// Whether it is an equality with another source.
     pub(super) fn is_join(&self) -> bool {
-        self.test == Test::OneOf(1) && self.needs != 0
+        self.test.values() == Some(1) && self.needs != 0
     }
 
     pub(super) fn is_null_test(&self) -> bool {
@@ -74,58 +66,14 @@ impl Term {
     }
 }
 
-/// Returns the comparisons in a condition: the operand, the test, and the values that it is compared with.
-pub(super) fn comparisons(condition: &Expr) -> Vec<(&Expr, Test, Vec<Expr>)> {
-    match condition {
-        Expr::Binary(left, operator, right) => {
-            let (test, reverse) = match operator {
-                Operator::Equals | Operator::Is => (Test::OneOf(1), Test::OneOf(1)),
-                Operator::Greater | Operator::GreaterEquals => (Test::Above, Test::Below),
-                Operator::Less | Operator::LessEquals => (Test::Below, Test::Above),
-                _ => return Vec::new(),
-            };
-            vec![
-                (left, test, vec![(**right).clone()]),
-                (right, reverse, vec![(**left).clone()]),
-            ]
-        }
-        Expr::Between {
-            lhs,
-            not: false,
-            start,
-            end,
-        } => vec![
-            (lhs, Test::Above, vec![(**start).clone()]),
-            (lhs, Test::Below, vec![(**end).clone()]),
-        ],
-        Expr::InList {
-            lhs,
-            not: false,
-            rhs,
-        } => {
-            let count = u32::try_from(rhs.len()).unwrap_or(u32::MAX);
-            let values = rhs.iter().map(|value| (**value).clone());
-            vec![(lhs, Test::OneOf(count), values.collect())]
-        }
-        Expr::InSelect {
-            lhs,
-            not: false,
-            rhs,
-        } => vec![(lhs, Test::OneOf(LISTED), vec![Expr::Exists(rhs.clone())])],
-        _ => Vec::new(),
-    }
-}
-
 /// Whether indexes may serve a condition that is not a comparison of a plain column: each side of an OR, a row value,
 /// or a pattern.
 pub(super) fn has_choices(condition: &Expr, push: &PushDown<'_>) -> bool {
     let is_indexed = |expr: &Expr| push.tables.is_indexed(expr, push.schema);
     let may_be_found = |side: &Expr| {
-        let mut parts = Vec::new();
-        properties::parts(side, &mut parts);
-        parts.into_iter().any(|part| {
+        conjuncts(side).into_iter().any(|part| {
             let mut compared = comparisons(part).into_iter();
-            has_choices(part, push) || compared.any(|(column, ..)| is_indexed(column))
+            has_choices(part, push) || compared.any(|it| is_indexed(it.operand))
         })
     };
     match condition {
@@ -135,7 +83,7 @@ pub(super) fn has_choices(condition: &Expr, push: &PushDown<'_>) -> bool {
         }
         Expr::IsNull(column) => is_indexed(column),
         Expr::Like { lhs, rhs, .. } => is_indexed(lhs) && !rhs.to_string().starts_with("'%"),
-        _ => comparisons(condition).iter().any(|(side, ..)| match side {
+        _ => comparisons(condition).iter().any(|it| match it.operand {
             Expr::Parenthesized(row) => row.iter().any(|column| is_indexed(column)),
             Expr::Collate(column, _) => is_indexed(column),
             _ => false,
@@ -173,8 +121,7 @@ pub(super) fn selectivity(condition: &Expr) -> f64 {
             SOME_VALUES
         }
         Expr::Binary(_, Operator::Equals, _) => ONE_VALUE,
-        Expr::Binary(_, Operator::Less | Operator::LessEquals, _)
-        | Expr::Binary(_, Operator::Greater | Operator::GreaterEquals, _) => SOME_VALUES,
+        Expr::Binary(_, operator, _) if is_inequality(*operator) => SOME_VALUES,
         Expr::InList {
             not: false, rhs, ..
         } => (rhs.len() as f64 * ONE_VALUE).sqrt().min(SOME_VALUES),

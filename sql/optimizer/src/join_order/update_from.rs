@@ -22,15 +22,16 @@ use ferrolite_sql_syntax::ast::visit::{self, Result};
 use ferrolite_sql_syntax::ast::{chains, from_clause, properties};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    As, Expr, Indexed, JoinOperator, JoinedSelectTable, OneSelect, Operator, Select, SelectTable,
-    Stmt, Update,
+    As, Expr, Indexed, JoinOperator, Operator, Select, SelectTable, Stmt, Update,
 };
 
 use super::cost::{Plan, Step};
 use super::sources::{self, Ctes, Join, Source};
-use super::terms::{Term, Test};
+use super::terms::Term;
 use super::{as_source, indexed_by};
 use crate::affinity::Tables;
+use crate::ast::{build, clauses};
+use crate::conditions::set_conjuncts;
 use crate::push_down_predicates::PushDown;
 use crate::qualify_names;
 
@@ -106,19 +107,12 @@ fn restrict_subqueries(update: &mut Update, scope: &Scope<'_>) -> Result {
 /// Returns a query with the tables of FROM, followed by the changed table.
 fn query_of(update: &Update) -> Option<Stmt> {
     let mut from = update.from.clone()?;
-    let is_group = |(table, _): (&mut SelectTable, _)| matches!(table, SelectTable::Sub(..));
-    if properties::tables(&mut from).any(is_group) {
+    if properties::has_nested_join(&from) {
         return None;
     }
-    from.joins.push(JoinedSelectTable {
-        operator: JoinOperator::Comma,
-        table: Box::new(as_source(&update.tbl_name, update.indexed.clone())),
-        constraint: None,
-    });
-    let mut one = properties::plain(Vec::new(), Some(from));
-    if let OneSelect::Select { where_clause, .. } = &mut one {
-        where_clause.clone_from(&update.where_clause);
-    }
+    let target = as_source(&update.tbl_name, update.indexed.clone());
+    from.joins.push(build::join(JoinOperator::Comma, target));
+    let one = build::select(Vec::new(), Some(from), update.where_clause.clone());
     let mut query = properties::alone(one);
     query.with.clone_from(&update.with);
     Some(Stmt::Select(query))
@@ -172,11 +166,7 @@ fn indexes(
         return Ok(Vec::new());
     }
     if let Some(condition) = condition {
-        if let OneSelect::Select {
-            where_clause: Some(qualified),
-            ..
-        } = &query.body.select
-        {
+        if let Some(qualified) = clauses::condition(&query.body.select) {
             hide_subqueries(&plan, qualified, condition, &tables);
         }
         add_implied(&plan, condition);
@@ -214,14 +204,14 @@ fn hide_subqueries(plan: &Plan<'_>, qualified: &Expr, condition: &mut Expr, tabl
             is_changed = true;
         }
     }
-    if let Some(rewritten) = chains::chain(terms, Operator::And).filter(|_| is_changed) {
-        *condition = rewritten;
+    if is_changed {
+        set_conjuncts(condition, terms);
     }
 }
 
 /// Whether a term is an equality with a constant.
 fn is_fixing(term: &Term) -> bool {
-    term.is_constant && term.is_searchable && term.test == Test::OneOf(1)
+    term.is_constant && term.is_searchable && term.test.values() == Some(1)
 }
 
 /// Adds the implied equalities that a plan uses. If it starts with one, the written equalities that the join makes
@@ -253,7 +243,5 @@ fn add_implied(plan: &Plan<'_>, condition: &mut Expr) {
         }
     }
     terms.extend(implied);
-    if let Some(rewritten) = chains::chain(terms, Operator::And) {
-        *condition = rewritten;
-    }
+    set_conjuncts(condition, terms);
 }

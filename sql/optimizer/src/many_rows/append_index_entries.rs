@@ -9,8 +9,7 @@
 //! a NULL can tie, and the engine always searches for those.
 
 use ferrolite_sql_bytecode::instructions::{at_mut, index_of, numbered};
-use ferrolite_sql_bytecode::programs;
-use ferrolite_sql_bytecode::programs::at;
+use ferrolite_sql_bytecode::programs::{self, at};
 use ferrolite_sql_bytecode::{CollationSeq, Insn, PreparedProgram};
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::SortOrder;

@@ -11,8 +11,7 @@ use std::collections::BTreeMap;
 
 use ferrolite_sql_bytecode::assembler::assemble;
 use ferrolite_sql_bytecode::instructions::{index_of, numbered};
-use ferrolite_sql_bytecode::programs;
-use ferrolite_sql_bytecode::programs::{at, target};
+use ferrolite_sql_bytecode::programs::{self, at, target};
 use ferrolite_sql_bytecode::queue::{Code, Queue, recorded_row};
 use ferrolite_sql_bytecode::{BranchOffset, Insn, PreparedProgram};
 use ferrolite_sql_syntax::ast::visit::Result;

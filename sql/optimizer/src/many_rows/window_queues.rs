@@ -247,9 +247,7 @@ impl Window {
             code.push(copy(values, self.count + 1, self.columns));
         }
         for queue in self.queues() {
-            for instruction in queue.push(code, self.count) {
-                code.push(instruction);
-            }
+            code.extend(queue.push(code, self.count));
         }
         code.goto(target(address + 1));
     }

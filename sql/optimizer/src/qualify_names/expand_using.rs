@@ -9,6 +9,7 @@ use turso_parser::ast::{
 };
 
 use super::{ColumnNaming, Names, RenamingScope, ambiguous, qualified};
+use crate::ast::build::derived;
 
 impl Names<'_> {
     pub(super) fn from(
@@ -123,11 +124,7 @@ impl Names<'_> {
                     } else {
                         let select = definition.text.select.clone();
                         let (select, columns) = self.definition(definition, place, select)?;
-                        *table = SelectTable::Select {
-                            select,
-                            alias: Some(As::As(name.clone())),
-                            lateral: false,
-                        };
+                        *table = derived(select, Some(name.clone()));
                         made(columns)
                     }
                 } else {

@@ -48,27 +48,23 @@ pub fn edit(round: usize, input: &mut Compiled<'_>) -> Result {
 
 /// Lists the rules that [`rewrite()`] runs in a round.
 pub fn rewrites_of(round: Round) -> impl Iterator<Item = RuleInfo> {
-    let lists: &[&[_]] = match round {
-        Round::Names => &[rewrites::NAMES],
-        Round::Meaning => &[rewrites::MEANING],
-        Round::Structure => &[rewrites::STRUCTURE],
-        Round::Indexes => &[rewrites::INDEXES],
-        Round::Groups => &[rewrites::GROUPS],
-        Round::Order => &[rewrites::ORDER],
-        Round::Final => &[rewrites::FINAL],
+    let rules = match round {
+        Round::Names => rewrites::NAMES,
+        Round::Meaning => rewrites::MEANING,
+        Round::Structure => rewrites::STRUCTURE,
+        Round::Indexes => rewrites::INDEXES,
+        Round::Groups => rewrites::GROUPS,
+        Round::Order => rewrites::ORDER,
+        Round::Final => rewrites::FINAL,
         Round::Expressions | Round::Writes => &[],
     };
-    lists.iter().copied().flatten().map(Rule::info)
+    rules.iter().map(Rule::info)
 }
 
 /// Lists the rules that [`edit`] runs in a round.
 pub fn edits_of(round: usize) -> impl Iterator<Item = RuleInfo> {
-    programs::ROUNDS
-        .into_iter()
-        .nth(round)
-        .into_iter()
-        .flatten()
-        .map(Rule::info)
+    let rules = programs::ROUNDS.get(round).copied().unwrap_or_default();
+    rules.iter().map(Rule::info)
 }
 
 /// Lists the rules that run within the rule `optimizer`.

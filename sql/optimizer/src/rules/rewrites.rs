@@ -4,11 +4,14 @@ use ferrolite_sql_functions::Case;
 use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::rule::Rule;
 use ferrolite_sql_runtime::rule::RuleKind::{Compatibility, Optimization};
-use ferrolite_sql_syntax::ast::{patterns, properties};
+use ferrolite_sql_syntax::ast::patterns;
+use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::stage::rewrite::Owner;
 
 use super::Rewrite;
 use crate::access_paths::{in_search, narrow_index};
+use crate::ast::visitors::each_scoped_query;
+use crate::conditions::single_table::{Choose, choose_indexes};
 use crate::conditions::{
     expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, not_null_range,
     or_to_in, partial_index_condition, pattern_range, prefer_range_index, row_in_subquery,
@@ -35,6 +38,14 @@ fn may_stop_early(it: &Rewrite<'_>) -> bool {
 /// Returns whether the statement's queries on virtual tables can be planned now.
 fn can_plan_searches(it: &Rewrite<'_>) -> bool {
     !it.outlives_schema() && (!it.is_definition() || it.features.has_query())
+}
+
+/// Adds the INDEXED BY or NOT INDEXED that `choose` returns. A command of a trigger cannot have those.
+fn name_indexes(it: &mut Rewrite<'_>, choose: Choose) -> Result {
+    match it.optimizes_client_statement() {
+        true => choose_indexes(it.stmt, it.scope, choose),
+        false => Ok(()),
+    }
 }
 
 pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
@@ -91,7 +102,7 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.own.implied_limit && it.optimizes(),
         apply: |it| {
             it.own.limited = true;
-            it.visit(scalar_subquery_limit::ScalarSubqueryLimit)
+            scalar_subquery_limit::rewrite(it.stmt, it.scope)
         },
     },
     // This rule and the next two precede the optimizer, which orders joins by the terms of ORDER BY and GROUP BY.
@@ -105,13 +116,13 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
         name: "group_by_index",
         kind: Optimization,
         applies: |it| it.own.limited && it.features.aggregates.group_by && it.optimizes(),
-        apply: |it| it.visit(group_by_index::GroupByIndex),
+        apply: |it| each_scoped_query(it.stmt, it.scope, group_by_index::rewrite),
     },
     Rule {
         name: "group_by_rowid",
         kind: Optimization,
         applies: |it| it.features.aggregates.group_by && it.optimizes(),
-        apply: |it| it.visit(group_by_rowid::GroupByRowid),
+        apply: |it| each_scoped_query(it.stmt, it.scope, group_by_rowid::rewrite),
     },
     // After the rules that settle what names and expressions mean, because it moves them between queries.
     Rule {
@@ -236,12 +247,7 @@ pub(super) const INDEXES: &[Rule<Rewrite<'static>>] = &[
         name: "recursive_index",
         kind: Optimization,
         applies: |it| it.own.compound_join && it.optimizes(),
-        apply: |it| {
-            if let Some(Some(with)) = properties::with_of(it.stmt) {
-                recursive_index::rewrite(with, it.scope);
-            }
-            it.visit(recursive_index::RecursiveIndex)
-        },
+        apply: |it| recursive_index::rewrite(it.stmt, it.scope),
     },
     // After the rules that add conditions for indexes. Before `prefer_filter_index`, which respects its choice.
     Rule {
@@ -255,7 +261,7 @@ pub(super) const INDEXES: &[Rule<Rewrite<'static>>] = &[
         name: "prefer_filter_index",
         kind: Optimization,
         applies: |it| it.optimizes() && (it.own.sorted || it.features.subqueries),
-        apply: |it| it.visit(prefer_filter_index::PreferFilterIndex),
+        apply: |it| each_scoped_query(it.stmt, it.scope, prefer_filter_index::rewrite),
     },
     Rule {
         name: "narrow_index",
@@ -287,15 +293,12 @@ pub(super) const INDEXES: &[Rule<Rewrite<'static>>] = &[
             Ok(())
         },
     },
-    // This rule and the next two follow those that add ranges. A command of a trigger cannot have INDEXED BY.
+    // This rule and the next two follow those that add ranges.
     Rule {
         name: "prefer_range_index",
         kind: Optimization,
         applies: |it| it.own.conditions.range || it.own.conditions.pattern,
-        apply: |it| match it.optimizes_client_statement() {
-            true => prefer_range_index::rewrite(it.stmt, it.scope),
-            false => Ok(()),
-        },
+        apply: |it| name_indexes(it, prefer_range_index::choose),
     },
     Rule {
         name: "skip_scan",
@@ -304,19 +307,13 @@ pub(super) const INDEXES: &[Rule<Rewrite<'static>>] = &[
             !it.scope.schema.analyze_stats.tables.is_empty()
                 && it.own.conditions.searches(it.stmt, it.scope.schema)
         },
-        apply: |it| match it.optimizes_client_statement() {
-            true => skip_scan::rewrite(it.stmt, it.scope),
-            false => Ok(()),
-        },
+        apply: |it| name_indexes(it, skip_scan::choose),
     },
     Rule {
         name: "expression_in_subquery",
         kind: Optimization,
         applies: |it| it.features.expression_index && it.features.in_subquery,
-        apply: |it| match it.optimizes_client_statement() {
-            true => expression_in_subquery::rewrite(it.stmt, it.scope),
-            false => Ok(()),
-        },
+        apply: |it| name_indexes(it, expression_in_subquery::choose),
     },
     // After the rules that choose an index by the conditions, to which it adds one.
     Rule {
@@ -360,7 +357,7 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
                 && it.optimizes()
                 && it.own.conditions.searches(it.stmt, it.scope.schema)
         },
-        apply: |it| it.visit(prefer_partial_index::PreferPartialIndex),
+        apply: |it| each_scoped_query(it.stmt, it.scope, prefer_partial_index::rewrite),
     },
     // After the rules that move conditions or change sort keys.
     Rule {
@@ -382,5 +379,5 @@ pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
         };
         it.measured.terms >= min_terms && patterns::is_dml(it.stmt)
     },
-    apply: |it| it.visit(interrupt_points::InterruptPoints),
+    apply: |it| interrupt_points::rewrite(it.stmt, it.scope),
 }];

@@ -15,9 +15,9 @@ use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use turso_parser::ast::{Expr, Name, QualifiedName, SelectTable, UnaryOperator};
 
-use super::filters::select_from;
 use super::join::{self, Join};
-use super::{qualified, string};
+use super::string;
+use crate::ast::build::{qualified, select_from};
 
 /// Replaces the calls that belong to the tables of a join.
 pub(super) fn rewrite(expr: &mut Expr, join: &mut Join<'_>) -> Result {
@@ -109,10 +109,8 @@ pub(super) fn rewrite_check(expr: &mut Expr) -> Result {
             _ => return Err(functions::wrong_count(CHECK)),
         }
         let schema = QualifiedName::single(Name::exact("sqlite_schema".to_owned()));
-        let query = select_from(
-            properties::nothing(),
-            SelectTable::Table(schema, None, None),
-        );
+        let table = SelectTable::Table(schema, None, None);
+        let query = select_from(properties::nothing(), table);
         args.push(Box::new(Expr::Subquery(query.into())));
         *name = Name::exact(CHECK_IN_SNAPSHOT.to_owned());
     }

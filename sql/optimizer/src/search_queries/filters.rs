@@ -11,12 +11,13 @@ use ferrolite_sql_syntax::ast::row_values::{self, unwrapped};
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::LimboError;
 use turso_parser::ast::{
-    self, As, Expr, FromClause, LikeOperator, Literal, Name, OneSelect, ResultColumn, Select,
-    SelectTable,
+    self, As, Expr, LikeOperator, Literal, Name, ResultColumn, Select, SelectTable,
 };
 
 use super::join::{self, Join, Member, Set, bit};
-use super::{qualified, string};
+use super::string;
+use crate::ast::build::{self, derived, qualified, select_from};
+use crate::ast::clauses;
 
 /// The alias of the table in a generated subquery.
 const INNER: &str = "ferrolite_rows";
@@ -134,12 +135,8 @@ pub(super) fn of_arguments(
     for ((index, column), argument) in hidden.zip(arguments) {
         let (target, value) = (join::target_at(index, column.role), (**argument).clone());
         if hosted.table.support(target, Operator::Equal) != Support::Required {
-            let column = Box::new(member.column(&column.name));
-            equalities.push(Expr::Binary(
-                column,
-                ast::Operator::Equals,
-                properties::bracketed(value),
-            ));
+            let (column, value) = (member.column(&column.name), *properties::bracketed(value));
+            equalities.push(Expr::binary(column, ast::Operator::Equals, value));
             continue;
         }
         filters.push(Filter {
@@ -316,8 +313,7 @@ impl<'j, 'a> Finder<'j, 'a> {
 
     /// Builds `(SELECT group_concat(ferrolite_rowid(column)) FROM (query))`.
     fn concatenated(&self, mut query: Select) -> Option<Expr> {
-        if let OneSelect::Select { columns, .. } = &mut query.body.select
-            && let [ResultColumn::Expr(expr, alias)] = columns.as_mut_slice()
+        if let [ResultColumn::Expr(expr, alias)] = clauses::columns_mut(&mut query.body.select)
             && !alias.as_ref().is_some_and(As::is_explicit)
         {
             *alias = Some(As::As(match &**expr {
@@ -330,11 +326,7 @@ impl<'j, 'a> Finder<'j, 'a> {
             _ => return None,
         };
         let list = functions::expr("group_concat", vec![functions::expr(ROWID, vec![column])]);
-        let table = SelectTable::Select {
-            select: query,
-            alias: Some(inner_alias()),
-            lateral: false,
-        };
+        let table = derived(query, Some(build::name(INNER)));
         Some(Expr::Subquery(select_from(list, table).into()))
     }
 
@@ -394,27 +386,9 @@ impl<'j, 'a> Finder<'j, 'a> {
     fn membership(&self, filter: &Filter) -> Option<Expr> {
         let (_, name) = self.member.hosted.as_ref()?;
         let request = functions::expr(packed::FUNCTION, filter.items.clone());
-        let table =
-            SelectTable::TableCall(name.clone(), vec![Box::new(request)], Some(inner_alias()));
-        Some(Expr::InSelect {
-            lhs: Box::new(self.member.rowid()?),
-            not: false,
-            rhs: select_from(qualified(INNER, self.member.rowid_name()?), table).into(),
-        })
+        let alias = As::As(build::name(INNER));
+        let table = SelectTable::TableCall(name.clone(), vec![Box::new(request)], Some(alias));
+        let rowids = select_from(qualified(INNER, self.member.rowid_name()?), table);
+        Some(Expr::in_select(self.member.rowid()?, false, rowids))
     }
-}
-
-fn inner_alias() -> As {
-    As::As(Name::exact(INNER.to_owned()))
-}
-
-pub(super) fn select_from(value: Expr, table: SelectTable) -> Select {
-    let from = FromClause {
-        select: Box::new(table),
-        joins: Vec::new(),
-    };
-    properties::alone(properties::plain(
-        vec![ResultColumn::Expr(Box::new(value), None)],
-        Some(from),
-    ))
 }

@@ -20,7 +20,9 @@ use turso_parser::ast::{
 
 use super::filters::{self, Filter, Kind};
 use super::join_order::{self, Step};
-use super::{normalize, qualified};
+use super::normalize;
+use crate::ast::build::qualified;
+use crate::ast::clauses::scope_of;
 
 /// A bit set of tables, by their written position.
 pub(super) type Set = u128;
@@ -294,8 +296,7 @@ impl<'a> Join<'a> {
                 }
                 SelectTable::Select { lateral: true, .. } => follows = bit(at) - 1,
                 SelectTable::Sub(inner, _) => {
-                    let mut scope = Scope::within(self.scope);
-                    scope.add_from(inner);
+                    let scope = scope_of(inner, self.scope);
                     Join::new(inner, &scope).plan(inner, None)?;
                     follows = bit(at) - 1;
                 }

@@ -9,10 +9,10 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Source};
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::work_limit;
-use turso_parser::ast::Expr;
 
 use super::filters::{self, Kind};
 use super::join::{Join, Member, Set, bit};
+use crate::conditions::in_operand;
 
 /// The assumed rows of a table, of a subquery or a full-text query, and for one value of an index.
 const TABLE_ROWS: f64 = 1e6;
@@ -177,14 +177,9 @@ fn bounds<'a>(join: &Join<'a>) -> Result<Vec<Bound<'a>>> {
         let Some(condition) = &term.condition else {
             continue;
         };
-        let tests = match condition {
-            Expr::InList {
-                lhs, not: false, ..
-            }
-            | Expr::InSelect {
-                lhs, not: false, ..
-            } => vec![(&**lhs, None)],
-            _ => filters::readings(condition)
+        let tests = match in_operand(condition) {
+            Some(operand) => vec![(operand, None)],
+            None => filters::readings(condition)
                 .into_iter()
                 .map(|(operand, tests)| (operand, tests.first().copied()))
                 .collect(),

@@ -14,9 +14,10 @@ use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope};
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
 use ferrolite_sql_syntax::ast::{chains, properties};
 use limbo_core::LimboError;
-use turso_parser::ast::{self, Expr, LikeOperator};
+use turso_parser::ast::{self, Expr, LikeOperator, Stmt};
 
 use super::join;
+use crate::ast::visitors::each_scoped_expr;
 
 pub(crate) struct MatchSpellings;
 
@@ -50,13 +51,8 @@ fn returns_handle(column: &ResolvedColumn<'_>) -> bool {
 }
 
 fn matching(column: &Expr, query: &Expr) -> Expr {
-    Expr::Like {
-        lhs: Box::new(column.clone()),
-        not: false,
-        op: LikeOperator::Match,
-        rhs: properties::bracketed(query.clone()),
-        escape: None,
-    }
+    let query = *properties::bracketed(query.clone());
+    Expr::like(column.clone(), false, LikeOperator::Match, query, None)
 }
 
 fn replace_equality(expr: &mut Expr, wanted: Role, scope: &Scope<'_>) {
@@ -121,19 +117,14 @@ impl Visitor for MatchSpellings {
 }
 
 /// Finds a MATCH on a column of a subquery, or any use of a handle column that a subquery returns.
-pub(super) struct IndirectMatch(pub(super) bool);
-
-impl Visitor for IndirectMatch {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+pub(super) fn has_indirect_match(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
+    let mut found = false;
+    each_scoped_expr(stmt, scope, |expr, scope| {
         let derived = |expr: &Expr| scope.column(expr).filter(|it| it.source.table().is_none());
-        self.0 |= match expr {
-            Expr::Like {
-                lhs,
-                op: LikeOperator::Match,
-                ..
-            } => derived(lhs).is_some(),
+        found |= match expr {
+            Expr::Like { lhs, .. } if super::is_match(expr) => derived(lhs).is_some(),
             _ => derived(expr).is_some_and(|it| returns_handle(&it)),
         };
-        Ok(Descend::Yes)
-    }
+    })?;
+    Ok(found)
 }

@@ -1,10 +1,12 @@
 //! Equivalent forms of joins and conditions in which more filters can be found.
 
 use ferrolite_sql_runtime::virtual_tables;
-use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, bracketed};
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use turso_parser::ast::{Expr, FromClause, JoinConstraint, Operator, SelectTable};
+
+use crate::conditions::compare;
 
 /// Removes the parentheses around the first joins, and around inner joins among inner joins.
 pub(super) fn remove_parentheses(from: &mut FromClause) {
@@ -47,16 +49,9 @@ pub(super) fn split_between(term: Expr, scope: &Scope<'_>) -> Vec<Expr> {
         && ExprProperties::at([&mut Expr::clone(lhs)], scope.schema)
             .is_ok_and(|it| !it.volatile && !it.queries)
     {
-        let compare = |operator, bound: &Expr| {
-            Expr::Binary(
-                bracketed(Expr::clone(lhs)),
-                operator,
-                bracketed(bound.clone()),
-            )
-        };
         return vec![
-            compare(Operator::GreaterEquals, start),
-            compare(Operator::LessEquals, end),
+            compare(lhs, Operator::GreaterEquals, start),
+            compare(lhs, Operator::LessEquals, end),
         ];
     }
     vec![term]

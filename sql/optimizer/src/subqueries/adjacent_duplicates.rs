@@ -7,7 +7,7 @@
 //! The engine inserts every value into an ephemeral index, although equal values arrive one after another. After it has
 //! inserted a value, the edited program advances until it reads another one, and continues the loop with that row.
 
-use ferrolite_sql_bytecode::instructions::{index_of, numbered};
+use ferrolite_sql_bytecode::instructions::{index_of, numbered, read_column};
 use ferrolite_sql_bytecode::probes::holds_rows;
 use ferrolite_sql_bytecode::programs::{self, at, goto, target};
 use ferrolite_sql_bytecode::{CmpInsFlags, Insn, PreparedProgram};
@@ -103,12 +103,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         if let Insn::Eq { rhs, target_pc, .. } = &mut compare {
             (*rhs, *target_pc) = (next, target(skip));
         }
-        let read = Insn::Column {
-            cursor_id,
-            column: 0,
-            dest: next,
-            default: None,
-        };
+        let read = read_column(cursor_id, 0, next);
         let differs = Insn::Goto { target_pc: start };
         programs::append(
             program,

@@ -3,9 +3,11 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::patterns::is_column;
 use ferrolite_sql_syntax::ast::scope::{Origin, ResolvedColumn, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::{Index, IndexColumn, Schema};
 use turso_parser::ast::Expr;
+
+use crate::ast::visitors::each_scoped_expr;
 
 /// Resolves a reference to a column of the query's own tables.
 pub(super) fn own<'s>(expr: &Expr, scope: &'s Scope<'_>) -> Option<ResolvedColumn<'s>> {
@@ -24,50 +26,27 @@ pub(crate) struct References {
 }
 
 impl References {
-    pub(crate) fn of(expr: &mut Expr, scope: &Scope<'_>) -> Result<Self> {
-        let mut collect = Collect {
-            query: scope,
-            found: Self::default(),
+    pub(crate) fn of(expr: &mut Expr, query: &Scope<'_>) -> Result<Self> {
+        let mut found = Self::default();
+        each_scoped_expr(expr, query, |expr, scope| {
+            if is_column(expr) {
+                found.add(expr, scope, query);
+            }
+        })?;
+        Ok(found)
+    }
+
+    fn add(&mut self, name: &Expr, scope: &Scope<'_>, query: &Scope<'_>) {
+        let Some(ResolvedColumn { source, .. }) = scope.column(name) else {
+            let is_inner_alias = matches!(name, Expr::Id(name) | Expr::Name(name)
+                if scope.means_alias(name.as_str()) && !query.is_alias(name.as_str()));
+            self.unknown |= !is_inner_alias;
+            return;
         };
-        visit::expr(expr, scope, &mut collect)?;
-        Ok(collect.found)
-    }
-}
-
-struct Collect<'s> {
-    query: &'s Scope<'s>,
-    found: References,
-}
-
-impl Collect<'_> {
-    fn is_inner_alias(&self, expr: &Expr, scope: &Scope<'_>) -> bool {
-        matches!(expr, Expr::Id(name) | Expr::Name(name)
-            if scope.means_alias(name.as_str()) && !self.query.is_alias(name.as_str()))
-    }
-}
-
-impl Visitor for Collect<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if !is_column(expr) {
-            return Ok(Descend::Yes);
+        match query.sources.iter().any(|it| it.contains(source)) {
+            true => self.own = true,
+            false => self.outer |= !source.is_row && query.has(source),
         }
-        match scope.column(expr) {
-            Some(column)
-                if self
-                    .query
-                    .sources
-                    .iter()
-                    .any(|it| it.contains(column.source)) =>
-            {
-                self.found.own = true;
-            }
-            Some(column) => {
-                self.found.outer |= !column.source.is_row && self.query.has(column.source)
-            }
-            None if self.is_inner_alias(expr, scope) => {}
-            None => self.found.unknown = true,
-        }
-        Ok(Descend::No)
     }
 }
 

@@ -14,9 +14,12 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use ferrolite_sql_bytecode::instructions::{at_mut, index_of, numbered, table_of};
+use ferrolite_sql_bytecode::instructions::{
+    if_null, index_of, integer, numbered, read_column, set_null, table_of,
+};
 use ferrolite_sql_bytecode::probes::{self, Probe};
 use ferrolite_sql_bytecode::programs::{self, at, goto, target};
+use ferrolite_sql_bytecode::seeks::first_row;
 use ferrolite_sql_bytecode::{
     Affinity, CmpInsFlags, CursorType, Insn, PreparedProgram, RegisterOrLiteral, Subprogram,
 };
@@ -24,6 +27,8 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::{BTreeTable, Column, Index, IndexColumn, Schema};
 use turso_parser::ast::SortOrder;
+
+use crate::index_order::scan::loaded_by;
 
 /// The engine's number for the main database.
 const MAIN_DB: usize = 0;
@@ -88,32 +93,16 @@ fn copy(program: &PreparedProgram, addresses: Range<usize>) -> Option<Copy> {
     let mut read = HashMap::new();
     for instruction in reads {
         match instruction {
-            Insn::Column {
-                cursor_id,
-                column,
-                dest,
-                ..
-            } if cursor_id == source => read.extend([(*dest, Some(*column))]),
-            Insn::ColumnRange {
-                cursor_id,
-                start_column,
-                dest,
-                defaults,
-            } if cursor_id == source => {
-                read.extend((0..defaults.len()).map(|nth| (dest + nth, Some(start_column + nth))));
-            }
-            Insn::RowId { cursor_id, dest } | Insn::IdxRowId { cursor_id, dest }
-                if cursor_id == source =>
-            {
-                read.extend([(*dest, None)]);
-            }
             Insn::HashDistinct { data }
                 if data
                     .collations
                     .iter()
                     .eq(ephemeral.columns.iter().map(|it| &it.collation)) => {}
             Insn::RealAffinity { .. } => {}
-            _ => return None,
+            load => {
+                let (_, dest, columns) = loaded_by(load).filter(|it| it.0 == *source)?;
+                read.extend((dest..).zip(columns));
+            }
         }
     }
     let registers = (*start_reg..start_reg + count).map(|it| read.get(&(it as usize)).copied());
@@ -351,7 +340,7 @@ fn use_rowid(program: &mut PreparedProgram, copy: &Copy, probes: &[Probe]) -> Re
     }
     for (probe, key) in probes.iter().zip(copy.ephemeral.columns.iter().cycle()) {
         let dest = programs::allocate(program, 1);
-        programs::replace(program, probe.address, goto(programs::len(program)))?;
+        programs::divert(program, probe.address)?;
         let lookup = [
             Insn::SeekRowid {
                 cursor_id,
@@ -389,26 +378,10 @@ fn use_index(
         skip_duplicates(program, cursor_id)?;
     }
     // NULL is the lowest value, so one entry shows whether a single column has any.
-    let lowest = |pc_if_empty| match is_descending(index) {
-        true => Insn::Last {
-            cursor_id,
-            pc_if_empty,
-        },
-        false => Insn::Rewind {
-            cursor_id,
-            pc_if_empty,
-        },
-    };
+    let lowest = |if_empty| first_row(cursor_id, !is_descending(index), if_empty);
     let (is_complete, done) = (programs::allocate(program, 2), target(copy.addresses.end));
-    let record = |complete: bool| Insn::Integer {
-        value: complete.into(),
-        dest: is_complete,
-    };
-    programs::replace(
-        program,
-        copy.addresses.start + 1,
-        goto(programs::len(program)),
-    )?;
+    let record = |complete: bool| integer(complete.into(), is_complete);
+    programs::divert(program, copy.addresses.start + 1)?;
     match (is_nullable, is_single) {
         (false, _) => programs::append(program, [record(true)]),
         (true, true) => {
@@ -417,14 +390,11 @@ fn use_index(
                 reg,
                 target_pc: done,
             };
-            let read = first_column(cursor_id, reg);
+            let read = read_column(cursor_id, 0, reg);
             let check = [record(true), lowest(done), read, is_value, record(false)];
             programs::append(program, check);
         }
-        (true, false) => {
-            let (dest, dest_end) = (is_complete, None);
-            programs::append(program, [Insn::Null { dest, dest_end }]);
-        }
+        (true, false) => programs::append(program, [set_null(is_complete)]),
     }
     programs::append(program, [goto(copy.addresses.end)]);
     for probe in probes.iter().filter(|_| is_single) {
@@ -437,28 +407,19 @@ fn use_index(
 fn skip_duplicates(program: &mut PreparedProgram, cursor_id: usize) -> Result {
     for address in 0..programs::len(program) {
         let detour = programs::len(program);
-        let Some(instruction) = at_mut(program, address) else {
-            continue;
+        let target_pc = match at(program, address) {
+            Some(&Insn::Next {
+                cursor_id: advanced,
+                pc_if_next,
+                ..
+            }) if advanced == cursor_id => pc_if_next,
+            _ => continue,
         };
-        let Insn::Next {
-            cursor_id: advanced,
-            pc_if_next: target_pc,
-            ..
-        } = *instruction
-        else {
-            continue;
-        };
-        if advanced != cursor_id {
-            continue;
-        }
         let next = programs::replace(program, address, goto(detour))?;
         let reg = programs::allocate(program, 1);
         let advance = [
-            first_column(cursor_id, reg),
-            Insn::IsNull {
-                reg,
-                target_pc: target(detour + 4),
-            },
+            read_column(cursor_id, 0, reg),
+            if_null(reg, target(detour + 4)),
             Insn::SeekGT {
                 is_index: true,
                 cursor_id,
@@ -473,13 +434,4 @@ fn skip_duplicates(program: &mut PreparedProgram, cursor_id: usize) -> Result {
         programs::append(program, advance);
     }
     Ok(())
-}
-
-fn first_column(cursor_id: usize, dest: usize) -> Insn {
-    Insn::Column {
-        cursor_id,
-        column: 0,
-        dest,
-        default: None,
-    }
 }

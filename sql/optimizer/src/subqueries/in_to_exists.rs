@@ -19,15 +19,17 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, bracketed};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    Expr, JoinConstraint, OneSelect, Operator, ResultColumn, Select, SelectTable, UnaryOperator,
+    Expr, FromClause, OneSelect, Operator, ResultColumn, Select, SelectTable, Stmt, UnaryOperator,
 };
 
-use super::build::number;
 use crate::affinity::Tables;
-use crate::conditions::not_null_operand;
+use crate::ast::build::number;
+use crate::ast::clauses;
+use crate::ast::visitors::each_query;
+use crate::conditions::{all_conjuncts, conjuncts, conjuncts_of, each_conjunct, not_null_operand};
 
 /// What the conditions of a query compare with constants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,61 +48,47 @@ struct Outer {
     fixed: Vec<Expr>,
 }
 
-/// Rewrites IN to EXISTS.
-pub(crate) struct InToExists<'s> {
+/// Returns the number of rewritten conditions.
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, tables: &Tables) -> Result<usize> {
+    let (schema, mut done) = (scope.schema, 0);
+    each_query(stmt, scope, |select| {
+        for (from, condition) in properties::members(select).filter_map(clauses::from_mut) {
+            if let Some(condition) = condition {
+                done += InToExists { schema, tables }.rewrite(from, condition)?;
+            }
+        }
+        Ok(())
+    })?;
+    Ok(done)
+}
+
+struct InToExists<'s> {
     schema: &'s Schema,
     tables: &'s Tables,
-    /// The number of rewritten conditions.
-    pub(crate) done: usize,
-}
-
-impl<'s> InToExists<'s> {
-    pub(crate) fn new(tables: &'s Tables, schema: &'s Schema) -> Self {
-        Self {
-            schema,
-            tables,
-            done: 0,
-        }
-    }
-}
-
-impl Visitor for InToExists<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        properties::members(select).try_for_each(|part| self.one(part))
-    }
 }
 
 impl InToExists<'_> {
-    fn one(&mut self, one: &mut OneSelect) -> Result {
-        let OneSelect::Select {
-            from: Some(from),
-            where_clause: Some(condition),
-            ..
-        } = one
-        else {
-            return Ok(());
-        };
-        let mut all = Vec::new();
-        properties::parts(condition, &mut all);
+    fn rewrite(&self, from: &FromClause, condition: &mut Expr) -> Result<usize> {
         let is_in = |part: &&Expr| matches!(part, Expr::InSelect { .. });
-        if !all.iter().any(is_in) || properties::has_right(from) {
-            return Ok(());
+        if !conjuncts(condition).iter().any(is_in) || properties::has_right(from) {
+            return Ok(0);
         }
-        for join in &from.joins {
-            if let Some(JoinConstraint::On(on)) = &join.constraint {
-                properties::parts(on, &mut all);
-            }
-        }
+        let all = all_conjuncts(from, condition);
         let outer = Outer {
             restriction: self.restriction(&all)?,
             fixed: self.fixed(&all)?.into_iter().cloned().collect(),
         };
-        match outer.restriction {
-            Restriction::None => Ok(()),
-            _ => self.conditions(condition, &outer),
+        let mut done = 0;
+        if outer.restriction != Restriction::None {
+            each_conjunct(condition, &mut |term| {
+                if let Some(replacement) = self.replacement(term, &outer)? {
+                    *term = replacement;
+                    done += 1;
+                }
+                Ok(())
+            })?;
         }
+        Ok(done)
     }
 
     /// Returns the operands that conjuncts restrict to constants.
@@ -134,29 +122,13 @@ impl InToExists<'_> {
         Ok(restrictions.max().unwrap_or(Restriction::None))
     }
 
-    fn conditions(&mut self, condition: &mut Expr, outer: &Outer) -> Result {
-        match condition {
-            Expr::Binary(left, Operator::And, right) => {
-                self.conditions(left, outer)?;
-                self.conditions(right, outer)
+    fn replacement(&self, term: &Expr, outer: &Outer) -> Result<Option<Expr>> {
+        match term {
+            Expr::InSelect { lhs, not, rhs } if *not => self.not_exists(lhs, rhs, outer),
+            Expr::InSelect { lhs, rhs, .. } if !self.extends_search(lhs, outer) => {
+                self.exists(lhs, (**rhs).clone(), outer)
             }
-            Expr::Parenthesized(inner) => match inner.as_mut_slice() {
-                [inner] => self.conditions(inner, outer),
-                _ => Ok(()),
-            },
-            Expr::InSelect { lhs, not, rhs } => {
-                let replacement = match not {
-                    true => self.not_exists(lhs, rhs, outer)?,
-                    false if self.extends_search(lhs, outer) => None,
-                    false => self.exists(lhs, (**rhs).clone(), outer)?,
-                };
-                if let Some(replacement) = replacement {
-                    *condition = replacement;
-                    self.done += 1;
-                }
-                Ok(())
-            }
-            _ => Ok(()),
+            _ => Ok(None),
         }
     }
 
@@ -197,8 +169,7 @@ impl InToExists<'_> {
         let [ResultColumn::Expr(column, _)] = columns.as_slice() else {
             return Ok(None);
         };
-        let mut terms = Vec::new();
-        properties::parts(condition, &mut terms);
+        let terms = conjuncts(condition);
         let is_tested = |term: &&Expr| not_null_operand(term) == Some(&**column);
         // Otherwise many rows may each read the same many rows of the subquery's table.
         let is_bounded = outer.restriction == Restriction::Key
@@ -229,11 +200,8 @@ impl InToExists<'_> {
         let is_empty = not(Expr::Exists(Box::new(query)));
         let is_value = Box::new(Expr::NotNull(Box::new(asked.clone())));
         let is_known = bracketed(Expr::Binary(is_value, Operator::Or, is_empty));
-        Ok(Some(*bracketed(Expr::Binary(
-            is_known,
-            Operator::And,
-            not(exists),
-        ))))
+        let both = Expr::Binary(is_known, Operator::And, not(exists));
+        Ok(Some(*bracketed(both)))
     }
 
     fn is_declared_not_null(&self, column: &Expr) -> bool {
@@ -261,13 +229,8 @@ impl InToExists<'_> {
         let [ResultColumn::Expr(column, alias)] = columns.as_mut_slice() else {
             return Ok(None);
         };
-        let mut conjuncts = Vec::new();
-        if let Some(condition) = where_clause.as_deref() {
-            properties::parts(condition, &mut conjuncts);
-        }
-        if outer.restriction != Restriction::Key
-            && self.restriction(&conjuncts)? != Restriction::None
-        {
+        let terms = conjuncts_of(where_clause.as_deref());
+        if outer.restriction != Restriction::Key && self.restriction(&terms)? != Restriction::None {
             return Ok(None);
         }
         let kind = self.tables.kind(column);

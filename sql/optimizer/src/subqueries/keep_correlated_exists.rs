@@ -9,13 +9,14 @@
 //! usually near for an inequality. The index remains if the query tests each row of that same table, because it then
 //! costs no more than the query's own scan.
 
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, Operator, Select, UnaryOperator};
+use turso_parser::ast::{Expr, Operator, Select, UnaryOperator};
 
-use super::build::{limit, number};
 use super::columns::own;
+use crate::ast::build::{limit, number};
+use crate::ast::clauses::{self, scope_of};
+use crate::conditions::{conjuncts, is_inequality};
 
 /// Keeps such subqueries correlated.
 pub(crate) struct KeepCorrelatedExists;
@@ -44,20 +45,14 @@ fn keep(condition: &mut Expr, is_alone: bool, scope: &Scope<'_>) {
 }
 
 fn is_scanned(query: &Select, is_alone: bool, outer: &Scope<'_>) -> bool {
-    let OneSelect::Select {
-        from: Some(from),
-        where_clause: Some(condition),
-        ..
-    } = &query.body.select
-    else {
+    let Some((from, condition)) = clauses::filtered(&query.body.select) else {
         return false;
     };
     if query.limit.is_some() || !query.body.compounds.is_empty() || !from.joins.is_empty() {
         return false;
     }
     let around = Scope::for_query(query, outer);
-    let mut scope = Scope::within(&around);
-    scope.add_from(from);
+    let scope = scope_of(from, &around);
     let Some(table) = scope.sources.first().and_then(|it| it.table()) else {
         return false;
     };
@@ -65,22 +60,16 @@ fn is_scanned(query: &Select, is_alone: bool, outer: &Scope<'_>) -> bool {
     if is_alone && outer_tables.any(|it| it.get_name() == table.get_name()) {
         return false;
     }
-    let mut terms = Vec::new();
-    properties::parts(condition, &mut terms);
     let mut has_inequality = false;
-    for term in terms {
-        let (operands, is_equality) = match term {
-            Expr::Binary(left, operator, right) => match operator {
-                Operator::Equals | Operator::Is => ([left, right], true),
-                Operator::Less
-                | Operator::LessEquals
-                | Operator::Greater
-                | Operator::GreaterEquals => ([left, right], false),
-                _ => continue,
-            },
-            _ => continue,
+    for term in conjuncts(condition) {
+        let Expr::Binary(left, operator, right) = term else {
+            continue;
         };
-        let mut columns = operands.into_iter().filter_map(|it| own(it, &scope));
+        let is_equality = matches!(operator, Operator::Equals | Operator::Is);
+        if !is_equality && !is_inequality(*operator) {
+            continue;
+        }
+        let mut columns = [left, right].into_iter().filter_map(|it| own(it, &scope));
         match columns.next() {
             Some(column) if is_equality || column.leads_index(scope.schema) => return false,
             Some(_) => has_inequality = true,

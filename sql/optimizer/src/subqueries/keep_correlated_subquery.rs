@@ -13,10 +13,12 @@
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, ResultColumn, Select};
+use turso_parser::ast::{Expr, OneSelect, Select};
 
-use super::build::first_row;
 use super::columns::{self, own};
+use crate::ast::build::first_row;
+use crate::ast::clauses::{self, scope_of};
+use crate::conditions::conjuncts;
 
 /// Keeps such subqueries correlated.
 pub(crate) struct KeepCorrelated;
@@ -26,22 +28,14 @@ pub(crate) fn may_apply(expr: &Expr) -> bool {
     let Expr::Subquery(query) = expr else {
         return false;
     };
-    let OneSelect::Select {
-        columns,
-        where_clause: Some(_),
-        group_by: None,
-        ..
-    } = &query.body.select
-    else {
-        return false;
-    };
-    let is_column = |column: &ResultColumn| match column {
-        ResultColumn::Expr(expr, _) => {
-            matches!(**expr, Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_))
-        }
-        ResultColumn::Star | ResultColumn::TableStar(_) => true,
-    };
-    query.limit.is_none() && !columns.iter().any(is_column)
+    let one = &query.body.select;
+    let is_computed =
+        |it: &Expr| !matches!(it, Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_));
+    let mut columns = clauses::columns(one).iter().map(clauses::column);
+    query.limit.is_none()
+        && clauses::condition(one).is_some()
+        && clauses::group_by(one).is_none()
+        && columns.all(|it| it.is_some_and(is_computed))
 }
 
 /// Whether an aggregate query compares an indexed column of its own tables with an outer column.
@@ -59,16 +53,14 @@ fn is_looked_up(query: &mut Select, outer: &Scope<'_>) -> Result<bool> {
     if !ExprProperties::at(properties::shown(columns), outer.schema)?.aggregates {
         return Ok(false);
     }
-    let mut scope = Scope::within(&around);
-    scope.add_from(from);
+    let scope = scope_of(from, &around);
     let is_lookup = |column: &Expr, value: &Expr| {
         let column = own(column, &scope).filter(|it| it.source.table().is_some());
         let origin = column.and_then(|it| it.origin());
         origin.is_some_and(|it| columns::is_indexed(&it, scope.schema))
             && scope.column(value).is_some_and(|it| it.depth > 0)
     };
-    let mut parts = Vec::new();
-    properties::parts(condition, &mut parts);
+    let parts = conjuncts(condition);
     let mut compared = parts.into_iter().filter_map(properties::sides);
     Ok(compared.any(|(left, right)| is_lookup(left, right) || is_lookup(right, left)))
 }

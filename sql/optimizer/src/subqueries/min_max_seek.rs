@@ -36,10 +36,12 @@ use turso_parser::ast::{
     ResultColumn, Select, SelectTable, SortOrder, SortedColumn, Stmt, UnaryOperator,
 };
 
-use super::build::{limit, number, subquery};
 use super::columns::{self, References, own};
 use crate::access_paths::statistics;
-use crate::conditions::lower_bound;
+use crate::ast::build::{self, limit, number, subquery};
+use crate::ast::clauses::scope_of;
+use crate::ast::visitors::{each_expr, each_expr_pruned, each_scoped_query};
+use crate::conditions::{conjuncts_of, in_operand, lower_bound};
 use crate::index_order::join_order_for_limit::MAX_EXCESS;
 
 /// The result column of the inner query.
@@ -49,24 +51,16 @@ const MAX_ARMS: usize = 32;
 
 /// Returns whether it has changed the statement.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
-    let mut rule = MinMaxSeek { has_changed: false };
-    visit::statement(stmt, scope, &mut rule)?;
-    Ok(rule.has_changed)
-}
-
-struct MinMaxSeek {
-    has_changed: bool,
-}
-
-impl Visitor for MinMaxSeek {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+    let mut has_changed = false;
+    each_scoped_query(stmt, scope, |select, outer| {
         let scope = Scope::for_query(select, outer);
         split::sort_compound_by_position(select);
         for (one, order_by) in contents::arms(select) {
-            self.has_changed |= one_select(one, order_by, &scope)?;
+            has_changed |= one_select(one, order_by, &scope)?;
         }
         Ok(())
-    }
+    })?;
+    Ok(has_changed)
 }
 
 /// The only aggregate of a query.
@@ -128,42 +122,6 @@ impl Visitor for Usage<'_> {
     }
 }
 
-/// Replaces the argument of each `min()` or `max()`.
-struct NewArgument(Expr);
-
-impl Visitor for NewArgument {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        if extreme(expr).is_some()
-            && let Expr::FunctionCall { args, .. } = expr
-        {
-            *args = vec![Box::new(self.0.clone())];
-            return Ok(Descend::No);
-        }
-        Ok(Descend::Yes)
-    }
-}
-
-/// Finds an unqualified name that may refer to a result alias.
-struct AliasUse<'s> {
-    scope: &'s Scope<'s>,
-    columns: &'s [ResultColumn],
-    is_found: bool,
-}
-
-impl Visitor for AliasUse<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        if let Expr::Id(name) | Expr::Name(name) = &*expr {
-            self.is_found |= aliased_in(self.columns, name.as_str()).is_some()
-                && own(expr, self.scope).is_none();
-        }
-        Ok(Descend::Yes)
-    }
-}
-
 fn one_select(
     one: &mut OneSelect,
     order_by: &mut [SortedColumn],
@@ -184,19 +142,19 @@ fn one_select(
     if is_grouped || !window_clause.is_empty() {
         return Ok(false);
     }
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
+    let scope = scope_of(from, outer);
     let is_alone = group_by.is_none()
         && matches!(columns.as_slice(), [ResultColumn::Expr(only, _)] if extreme(only).is_some());
-    let mut alias_use = AliasUse {
-        scope: &scope,
-        columns,
-        is_found: false,
-    };
-    if let Some(condition) = where_clause {
-        visit::expr(condition, &scope, &mut alias_use)?;
+    // An unqualified name in WHERE may refer to a result alias.
+    let mut uses_alias = false;
+    if let Some(condition) = where_clause.as_deref_mut() {
+        each_expr(condition, &scope, |expr| {
+            if let Expr::Id(name) | Expr::Name(name) = &*expr {
+                uses_alias |=
+                    aliased_in(columns, name.as_str()).is_some() && own(expr, &scope).is_none();
+            }
+        })?;
     }
-    let uses_alias = alias_use.is_found;
     let aliases = columns.iter().filter_map(|column| match column {
         ResultColumn::Expr(_, Some(alias)) if alias.is_explicit() => Some(alias.name().as_str()),
         _ => None,
@@ -252,9 +210,16 @@ fn one_select(
             Expr::Id(Name::exact(VALUE.to_owned()))
         }
     };
-    let mut replace = NewArgument(argument);
     for expr in evaluated {
-        visit::expr(expr, &scope, &mut replace)?;
+        each_expr_pruned(expr, &scope, |expr| {
+            if extreme(expr).is_some()
+                && let Expr::FunctionCall { args, .. } = expr
+            {
+                *args = vec![Box::new(argument.clone())];
+                return Descend::No;
+            }
+            Descend::Yes
+        })?;
     }
     Ok(true)
 }
@@ -297,10 +262,7 @@ fn access(
     if scope.sources.iter().any(|source| source.table().is_none()) {
         return Ok(Some(Access::Engine));
     }
-    let mut terms = Vec::new();
-    if let Some(condition) = condition {
-        properties::parts(condition, &mut terms);
-    }
+    let terms = conjuncts_of(condition);
     let fixed: Vec<_> = terms.iter().map(|it| fixed_column(it, scope)).collect();
     let term_of = |key: &IndexColumn| {
         let mut fixed = fixed.iter();
@@ -385,14 +347,8 @@ fn fixed_column(term: &Expr, scope: &Scope<'_>) -> Option<Origin> {
                 _ => None,
             }
         }
-        Expr::IsNull(lhs)
-        | Expr::InList {
-            lhs, not: false, ..
-        }
-        | Expr::InSelect {
-            lhs, not: false, ..
-        } => own(lhs, scope)?.origin(),
-        _ => None,
+        Expr::IsNull(operand) => own(operand, scope)?.origin(),
+        _ => own(in_operand(term)?, scope)?.origin(),
     }
 }
 
@@ -478,12 +434,6 @@ impl Call {
 
 fn select(value: Expr, from: FromClause, where_clause: Option<Box<Expr>>) -> OneSelect {
     let alias = As::As(Name::exact(VALUE.to_owned()));
-    OneSelect::Select {
-        distinctness: None,
-        columns: vec![ResultColumn::Expr(Box::new(value), Some(alias))],
-        from: Some(from),
-        where_clause,
-        group_by: None,
-        window_clause: Vec::new(),
-    }
+    let column = ResultColumn::Expr(Box::new(value), Some(alias));
+    build::select(vec![column], Some(from), where_clause)
 }

@@ -15,66 +15,37 @@
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::tables::finds_one_row;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, Operator, Select, SelectTable, Stmt, Update};
+use ferrolite_sql_syntax::ast::visit::Result;
+use turso_parser::ast::{Expr, Operator, Stmt};
 
 use super::columns::{self, References, may_use_index, own};
+use crate::ast::clauses::{self, Change, scope_of};
+use crate::ast::visitors::each_scoped_query;
+use crate::conditions::conjuncts;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    visit::statement(stmt, scope, &mut PreferInSubquery)?;
-    let (Stmt::Update(Update {
-        with,
-        tbl_name,
-        from: None,
-        indexed: None,
-        where_clause: Some(condition),
-        ..
-    })
-    | Stmt::Delete {
-        with,
-        tbl_name,
-        indexed: None,
-        where_clause: Some(condition),
-        ..
-    }) = stmt
-    else {
-        return Ok(());
-    };
-    let mut outside = Scope::within(scope);
-    if let Some(with) = with {
-        outside.define(with);
-    }
-    let mut target = Scope::within(&outside);
-    target.add_target(tbl_name);
-    prefer(condition, &target)
-}
-
-struct PreferInSubquery;
-
-impl Visitor for PreferInSubquery {
-    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+    each_scoped_query(stmt, scope, |select, outer| {
         let around = Scope::for_query(select, outer);
-        for one in properties::members(select) {
-            if let OneSelect::Select {
-                from: Some(from),
-                where_clause: Some(condition),
-                ..
-            } = one
-                && from.joins.is_empty()
-                && matches!(*from.select, SelectTable::Table(_, _, None))
-            {
-                let mut scope = Scope::within(&around);
-                scope.add_from(from);
-                prefer(condition, &scope)?;
+        for (from, condition) in properties::members(select).filter_map(clauses::from_mut) {
+            if let (Some((_, None)), Some(condition)) = (clauses::only_table(from), condition) {
+                prefer(condition, &scope_of(from, &around))?;
             }
         }
         Ok(())
+    })?;
+    let Some(change) = Change::of(stmt) else {
+        return Ok(());
+    };
+    let mut outside = Scope::within(scope);
+    if let Some(with) = change.with {
+        outside.define(with);
     }
+    let target = change.scope(&outside);
+    prefer(change.condition, &target)
 }
 
 fn prefer(condition: &mut Expr, scope: &Scope<'_>) -> Result {
-    let mut terms = Vec::new();
-    properties::parts(condition, &mut terms);
+    let terms = conjuncts(condition);
     if !terms.iter().any(|term| may_use_index(term, scope)) {
         return Ok(());
     }
@@ -119,9 +90,7 @@ fn is_lookup(term: &Expr, scope: &Scope<'_>) -> Result<bool> {
     let Some(origin) = own(lhs, scope).and_then(|column| column.origin()) else {
         return Ok(false);
     };
-    let is_filtered = rhs.limit.is_some()
-        || !matches!(&rhs.body.select, OneSelect::Select { from: Some(from), where_clause: None, .. }
-            if from.joins.is_empty() && matches!(*from.select, SelectTable::Table(..)));
+    let is_filtered = rhs.limit.is_some() || !clauses::reads_whole_table(&rhs.body.select);
     let declared = origin.column.and_then(|at| origin.table.columns().get(at));
     let collation = declared.map(limbo_core::schema::Column::collation);
     let is_unique = columns::is_rowid(&origin)

@@ -1,9 +1,12 @@
 //! Generates the instructions that bound a sort.
 
-use ferrolite_sql_bytecode::instructions::{add_cursor, copy, integer, jump, key_info};
+use ferrolite_sql_bytecode::instructions::{
+    add_cursor, compare_keys, copy, if_false, if_null, if_positive, if_true, integer, jump,
+    key_info, read_column,
+};
 use ferrolite_sql_bytecode::programs::{self, allocate, goto, target};
 use ferrolite_sql_bytecode::{
-    Affinity, CmpInsFlags, CursorType, Insn, PreparedProgram, SorterOpenData,
+    Affinity, CmpInsFlags, CursorType, Insn, PreparedProgram, SorterOpenData, native,
 };
 use ferrolite_sql_functions::top_n::{BATCH, HOLD};
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -94,11 +97,7 @@ impl<'a> Emitter<'a> {
         let truncate = self.truncate(program, admit, call);
         let test = self.test_row(program, admit, truncate);
         let entry = self.find_bound(program, admit, test, call);
-        let first = Insn::IfPos {
-            reg: self.untested,
-            target_pc: target(admit),
-            decrement_by: 1,
-        };
+        let first = if_positive(self.untested, target(admit));
         programs::replace(program, filter, first)?;
         programs::replace(program, filter + 1, goto(entry)).map(drop)
     }
@@ -114,15 +113,8 @@ impl<'a> Emitter<'a> {
         let start = programs::len(program);
         let (first, take, count, found) = (start + 4, start + 6, start + 7, start + 9);
         let block = [
-            Insn::If {
-                reg: self.has_bound,
-                target_pc: target(test),
-                jump_if_null: false,
-            },
-            Insn::IsNull {
-                reg: self.countdown,
-                target_pc: target(first),
-            },
+            if_true(self.has_bound, target(test)),
+            if_null(self.countdown, target(first)),
             self.compare(),
             jump(count, count, take),
             self.hold(call),
@@ -169,18 +161,8 @@ impl<'a> Emitter<'a> {
 
     /// Turns any call into one of a function whose result is the countdown.
     fn call(&self, call: &Insn, function: &str, first: usize, count: usize) -> Insn {
-        let mut call = call.clone();
-        if let Insn::Function {
-            start_reg,
-            dest,
-            func,
-            ..
-        } = &mut call
-        {
-            (*start_reg, *dest) = (first, self.countdown);
-            (func.func, func.arg_count) = (Func::Dialect(function.to_owned()), count);
-        }
-        call
+        let function = Func::Dialect(function.to_owned());
+        native::call_like(call, function, (first, count), self.countdown)
     }
 
     /// Keeps the first N rows, and makes the last of them the bound. A sorter cannot delete rows, so they are moved to a
@@ -230,20 +212,11 @@ impl<'a> Emitter<'a> {
             content_reg: self.record,
             num_fields: keys,
         };
-        let is_on_disk = Insn::IfNot {
-            reg: self.countdown,
-            target_pc: target(done),
-            jump_if_null: true,
-        };
+        let is_on_disk = if_false(self.countdown, target(done));
         programs::append(program, [self.hold(call), is_on_disk, open_row]);
         move_rows(program, main, spare);
         move_rows(program, spare, main);
-        let bound = (0..keys).map(|column| Insn::Column {
-            cursor_id: row,
-            column,
-            dest: self.bound + column,
-            default: None,
-        });
+        let bound = (0..keys).map(|column| read_column(row, column, self.bound + column));
         let end = [
             copy(self.bound, self.first_bound, 1),
             Insn::Close { cursor_id: spare },
@@ -255,12 +228,8 @@ impl<'a> Emitter<'a> {
 
     /// Compares the keys of the row with the bound, as the sorter does.
     fn compare(&self) -> Insn {
-        Insn::Compare {
-            start_reg_a: self.sort.keys.start,
-            start_reg_b: self.bound,
-            count: self.sort.keys.len(),
-            key_info: key_info(&self.sort.sorter),
-        }
+        let keys = key_info(&self.sort.sorter);
+        compare_keys(self.sort.keys.start, self.bound, keys)
     }
 }
 

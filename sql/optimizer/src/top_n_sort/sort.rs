@@ -17,6 +17,7 @@
 use std::ops::Range;
 
 use ferrolite_sql_bytecode::operands::{expression_output, jump_targets};
+use ferrolite_sql_bytecode::queue::recorded_row;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, SorterOpenData, programs};
 use ferrolite_sql_syntax::ast::visit::Result;
 
@@ -75,14 +76,7 @@ impl Sort {
             return None;
         };
         let make = insert.checked_sub(1)?;
-        let Insn::MakeRecord {
-            start_reg,
-            affinity_str: None,
-            ..
-        } = *flow.at(make)?
-        else {
-            return None;
-        };
+        let first = recorded_row(flow.program, make)?;
         // A compound query evaluates its limit after the insertions.
         let mut tests = flow.reads.of(limit..=limit);
         let start = tests.find(|it| matches!(flow.at(*it), Some(Insn::IfNot { .. })))?;
@@ -92,7 +86,6 @@ impl Sort {
         {
             return None;
         }
-        let first = usize::try_from(start_reg).ok()?;
         let keys = first..first + data.order_collations_nulls.len();
         Some(Self {
             sorter: (**data).clone(),

@@ -3,7 +3,9 @@
 //! If it provides all keys, each row goes straight to the output loop. Otherwise a sort without a limit returns its rows
 //! whenever the leading keys change, so that its reader can stop it early.
 
-use ferrolite_sql_bytecode::instructions::{copy, integer, jump, key_info};
+use ferrolite_sql_bytecode::instructions::{
+    compare_keys, copy, if_false, if_positive, integer, jump, key_info,
+};
 use ferrolite_sql_bytecode::programs::{self, allocate, goto, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -77,11 +79,7 @@ impl<'a> Stream<'a> {
         programs::replace(program, self.first, goto(sort.end + 1))?;
         if let Some(offset) = self.offset {
             let rest = sort.vacate_filter(program)?;
-            let skip = Insn::IfPos {
-                reg: offset,
-                target_pc: target(next_row),
-                decrement_by: 1,
-            };
+            let skip = if_positive(offset, target(next_row));
             programs::replace(program, sort.filter, skip)?;
             programs::replace(program, sort.filter + 1, goto(rest))?;
         }
@@ -100,17 +98,8 @@ impl<'a> Stream<'a> {
         key_info.truncate(keys.len());
         programs::replace(program, call, goto(start))?;
         let block = [
-            Insn::IfPos {
-                reg: is_first,
-                target_pc: target(save),
-                decrement_by: 1,
-            },
-            Insn::Compare {
-                start_reg_a: keys.start,
-                start_reg_b: previous,
-                count: keys.len(),
-                key_info,
-            },
+            if_positive(is_first, target(save)),
+            compare_keys(keys.start, previous, key_info),
             jump(output, call + 2, output),
             integer(1, continues),
             Insn::SorterSort {
@@ -119,11 +108,7 @@ impl<'a> Stream<'a> {
             },
             goto(self.first + 1),
             programs::replace(program, sort.end, goto(next))?,
-            Insn::IfNot {
-                reg: continues,
-                target_pc: target(sort.end + 1),
-                jump_if_null: true,
-            },
+            if_false(continues, target(sort.end + 1)),
             integer(0, continues),
             Insn::SorterOpen {
                 data: Box::new(sort.sorter.clone()),

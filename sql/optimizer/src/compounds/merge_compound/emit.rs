@@ -1,7 +1,8 @@
 //! Generates a coroutine for each operator. It merges the rows of everything to its left with those of one arm.
 
-use ferrolite_sql_bytecode::instructions::{copy, integer, jump};
-use ferrolite_sql_bytecode::programs::{self, allocate, goto, target};
+use ferrolite_sql_bytecode::assembler::{Assembler, assemble};
+use ferrolite_sql_bytecode::instructions::{compare_keys, copy, if_positive, integer, jump};
+use ferrolite_sql_bytecode::programs::{self, allocate, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use turso_parser::ast::CompoundOperator::{self, Except, Intersect, Union, UnionAll};
 
@@ -38,7 +39,7 @@ impl Source {
                 let arm = compound.arms.get(arm).filter(|_| may_skip)?;
                 Some((Seek::of(program, arm, keys.first()?)?, allocate(program, 1)))
             };
-            let seeks = [
+            let [seek_left, seek_right] = [
                 seek(0, nth == 0 && operator == Intersect),
                 seek(nth + 1, matches!(operator, Intersect | Except)),
             ];
@@ -50,17 +51,15 @@ impl Source {
             };
             let merge = Merge {
                 operator,
-                seeks,
                 keys,
                 width: compound.width,
                 is_first: allocate(program, 1),
-                left: Rows::new(program, left, keys),
-                right: Rows::new(program, right, keys),
-                result: Rows::new(program, result, keys),
+                left: Rows::new(program, left, keys, seek_left),
+                right: Rows::new(program, right, keys, seek_right),
+                result: Rows::new(program, result, keys, None),
             };
-            // Two passes find the addresses of the labels, because one label may stand for another.
-            let labels = (0..2).fold(Labels::default(), |labels, _| merge.code(labels).1);
-            programs::append(program, merge.code(labels).0);
+            // Only the replacement of an instruction can fail.
+            assemble(program, |code| merge.generate(code)).ok()?;
             left = merge.result.source;
         }
         Some(left)
@@ -92,10 +91,17 @@ struct Rows {
     keys: usize,
     /// The instructions that fill these registers, unless they are those of the row.
     copies: Vec<Insn>,
+    /// If the source can seek: its entry, and the register with the steps until it does.
+    seek: Option<(Seek, usize)>,
 }
 
 impl Rows {
-    fn new(program: &mut PreparedProgram, source: Source, keys: &[Key]) -> Self {
+    fn new(
+        program: &mut PreparedProgram,
+        source: Source,
+        keys: &[Key],
+        seek: Option<(Seek, usize)>,
+    ) -> Self {
         let runs = keys.chunk_by(|one, next| one.column + 1 == next.column);
         let runs = runs.filter_map(|run| Some((source.columns + run.first()?.column, run.len())));
         let (keys, copies) = match runs.collect::<Vec<_>>().as_slice() {
@@ -113,19 +119,18 @@ impl Rows {
             source,
             keys,
             copies,
+            seek,
         }
     }
 
-    fn advance(&self, code: &mut Vec<Insn>, end: usize) {
-        code.push(self.source.resume(end));
-        code.extend_from_slice(&self.copies);
+    fn advance(&self, code: &mut Code, end: Label) {
+        code.push(self.source.resume(code.address(end)));
+        code.extend(self.copies.iter().cloned());
     }
 }
 
 struct Merge<'a> {
     operator: CompoundOperator,
-    /// For each side that can seek, the register with the steps until it does.
-    seeks: [Option<(Seek, usize)>; 2],
     keys: &'a [Key],
     width: usize,
     /// The register that is positive until the first row is returned.
@@ -135,172 +140,117 @@ struct Merge<'a> {
     result: Rows,
 }
 
-/// Addresses in the code of a merge.
-#[derive(Default, Clone, Copy)]
-struct Labels {
-    return_left: usize,
-    advance_left: usize,
-    return_right: usize,
-    advance_right: usize,
-    /// The current row has no match, and neither has any other before the row of the other side.
-    skip_left: usize,
-    skip_right: usize,
-    /// Only the right side has rows, and it must be advanced.
-    next_of_right: usize,
-    /// Only the right side has rows, starting with its current one.
-    rest_of_right: usize,
-    rest_of_left: usize,
-    end: usize,
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Side {
+    Left,
+    Right,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Label {
+    Return(Side),
+    Advance(Side),
+    /// The current row has no match, and neither has any other before the row of the other side.
+    Skip(Side),
+    /// Only this side has rows, starting with its current one.
+    Rest(Side),
+    /// Only this side has rows, and it must be advanced.
+    Next(Side),
+    End,
+}
+
+type Code = Assembler<Label>;
+
 impl Merge<'_> {
-    /// Returns the instructions with jumps to the labels in `to`, and the addresses that the labels have in them.
-    fn code(&self, to: Labels) -> (Vec<Insn>, Labels) {
+    fn generate(&self, code: &mut Code) {
+        use Label::{Advance, End, Next, Rest, Return, Skip};
+        use Side::{Left, Right};
         let (left, right) = (&self.left, &self.right);
+        let skip = |side, rows: &Rows| rows.seek.as_ref().map_or(Advance(side), |_| Skip(side));
         // The targets for a left row that sorts before, with and after the right one. UNION skips it if they are equal.
         let targets = match self.operator {
-            UnionAll => [to.return_left, to.return_left, to.return_right],
-            Union => [to.return_left, to.advance_left, to.return_right],
-            Intersect => [to.skip_left, to.return_left, to.skip_right],
-            Except => [to.return_left, to.advance_left, to.skip_right],
+            UnionAll => [Return(Left), Return(Left), Return(Right)],
+            Union => [Return(Left), Advance(Left), Return(Right)],
+            Intersect => [skip(Left, left), Return(Left), skip(Right, right)],
+            Except => [Return(Left), Advance(Left), skip(Right, right)],
         };
-        let (right_alone, after_left) = match self.operator {
-            UnionAll | Union => (to.next_of_right, to.rest_of_right),
-            Intersect | Except => (to.end, to.end),
+        let targets = targets.map(|it| code.address(it));
+        let (right_alone, after_left, after_right) = match self.operator {
+            UnionAll | Union => (Next(Right), Rest(Right), Rest(Left)),
+            Intersect => (End, End, End),
+            Except => (End, End, Rest(Left)),
         };
-        let after_right = match self.operator {
-            Intersect => to.end,
-            UnionAll | Union | Except => to.rest_of_left,
-        };
-        let mut at = to;
-        let mut code = vec![
-            integer(1, self.is_first),
-            left.source.restart(),
-            right.source.restart(),
-        ];
-        let steps = self.seeks.iter().flatten();
+        code.push(integer(1, self.is_first));
+        code.extend([left.source.restart(), right.source.restart()]);
+        let steps = left.seek.iter().chain(&right.seek);
         code.extend(steps.map(|(_, steps)| integer(STEPS_PER_SEEK, *steps)));
-        left.advance(&mut code, right_alone);
-        code.push(goto(to.advance_right));
+        left.advance(code, right_alone);
+        code.goto(code.to(Advance(Right)));
 
-        at.return_left = self.here(&code);
-        self.return_row(&mut code, left);
-        at.advance_left = self.here(&code);
-        left.advance(&mut code, after_left);
-        self.compare(&mut code, self.keys.len(), left, right, targets);
+        for (side, rows, after) in [(Left, left, after_left), (Right, right, after_right)] {
+            code.label(Return(side));
+            self.return_row(code, rows);
+            code.label(Advance(side));
+            rows.advance(code, after);
+            self.compare(code, self.keys.len(), left, right, targets);
+        }
 
-        at.return_right = self.here(&code);
-        self.return_row(&mut code, right);
-        at.advance_right = self.here(&code);
-        right.advance(&mut code, after_right);
-        self.compare(&mut code, self.keys.len(), left, right, targets);
+        self.skip(code, Left, left, right);
+        self.skip(code, Right, right, left);
 
-        let [seek_left, seek_right] = &self.seeks;
-        at.skip_left = self.skip(
-            &mut code,
-            seek_left.as_ref(),
-            [left, right],
-            to.advance_left,
-        );
-        at.skip_right = self.skip(
-            &mut code,
-            seek_right.as_ref(),
-            [right, left],
-            to.advance_right,
-        );
+        for (side, rows) in [(Right, right), (Left, left)] {
+            code.label(Rest(side));
+            self.return_row(code, rows);
+            code.label(Next(side));
+            rows.advance(code, End);
+            code.goto(code.to(Rest(side)));
+        }
 
-        at.rest_of_right = self.here(&code);
-        self.return_row(&mut code, right);
-        at.next_of_right = self.here(&code);
-        right.advance(&mut code, to.end);
-        code.push(goto(to.rest_of_right));
-
-        at.rest_of_left = self.here(&code);
-        self.return_row(&mut code, left);
-        left.advance(&mut code, to.end);
-        code.push(goto(to.rest_of_left));
-
-        at.end = self.here(&code);
+        code.label(End);
         code.push(Insn::EndCoroutine {
             yield_reg: self.result.source.register,
         });
-        (code, at)
     }
 
-    /// Returns the address of the next instruction.
-    fn here(&self, code: &[Insn]) -> usize {
-        self.result.source.start + code.len()
-    }
-
-    /// Counts a row that a side skips, and lets it seek after enough of them. Returns the address of this code, which
-    /// continues at `advance`.
-    fn skip(
-        &self,
-        code: &mut Vec<Insn>,
-        seek: Option<&(Seek, usize)>,
-        [side, other]: [&Rows; 2],
-        advance: usize,
-    ) -> usize {
-        let Some((seek, steps)) = seek else {
-            return advance;
+    /// If a side can seek, counts a row that it skips, and lets it seek after enough of them. It is advanced afterwards.
+    fn skip(&self, code: &mut Code, side: Side, rows: &Rows, other: &Rows) {
+        let Some((seek, steps)) = &rows.seek else {
+            return;
         };
-        let start = self.here(code);
-        code.push(Insn::IfPos {
-            reg: *steps,
-            target_pc: target(advance),
-            decrement_by: 1,
-        });
+        let (start, advance) = (code.next_address(), code.address(Label::Advance(side)));
+        code.label(Label::Skip(side));
+        code.push(if_positive(*steps, target(advance)));
         code.push(integer(STEPS_PER_SEEK, *steps));
         // If the first keys are equal, the seek would go back.
-        self.compare(code, 1, side, other, [start + 4, advance, advance]);
+        self.compare(code, 1, rows, other, [start + 4, advance, advance]);
         code.extend(seek.prepare(start + 4, other.keys, advance));
-        start
     }
 
     /// Returns the current row of one side, unless it duplicates the previous row of a set.
-    fn return_row(&self, code: &mut Vec<Insn>, side: &Rows) {
+    fn return_row(&self, code: &mut Code, side: &Rows) {
         let result = &self.result;
         let mut row = vec![copy(side.source.columns, result.source.columns, self.width)];
         if self.operator != UnionAll {
             row.extend_from_slice(&result.copies);
-            let new = self.here(code) + 3;
-            code.push(Insn::IfPos {
-                reg: self.is_first,
-                target_pc: target(new),
-                decrement_by: 1,
-            });
-            self.compare(
-                code,
-                self.keys.len(),
-                side,
-                result,
-                [new, new + row.len() + 1, new],
-            );
+            let new = code.next_address() + 3;
+            code.push(if_positive(self.is_first, target(new)));
+            let targets = [new, new + row.len() + 1, new];
+            self.compare(code, self.keys.len(), side, result, targets);
         }
-        code.append(&mut row);
+        code.extend(row);
         code.push(result.source.resume(0));
     }
 
     /// Jumps to the target for `one` sorting before, with or after `other` in the first `count` keys.
-    fn compare(
-        &self,
-        code: &mut Vec<Insn>,
-        count: usize,
-        one: &Rows,
-        other: &Rows,
-        mut targets: [usize; 3],
-    ) {
+    fn compare(&self, code: &mut Code, count: usize, one: &Rows, other: &Rows, mut to: [usize; 3]) {
         // The engine requires the lower registers first.
         if one.keys > other.keys {
-            targets.reverse();
+            to.reverse();
         }
-        let [less, equal, greater] = targets;
-        code.push(Insn::Compare {
-            start_reg_a: one.keys.min(other.keys),
-            start_reg_b: one.keys.max(other.keys),
-            count,
-            key_info: self.keys.iter().take(count).map(|key| key.info).collect(),
-        });
+        let (lower, higher) = (one.keys.min(other.keys), one.keys.max(other.keys));
+        let keys = self.keys.iter().take(count).map(|key| key.info);
+        code.push(compare_keys(lower, higher, keys.collect()));
+        let [less, equal, greater] = to;
         code.push(jump(less, equal, greater));
     }
 }

@@ -1,6 +1,6 @@
 //! Lets an arm seek to the first key of the other side, instead of returning all rows before it.
 
-use ferrolite_sql_bytecode::instructions::{copy, numbered};
+use ferrolite_sql_bytecode::instructions::{copy, if_null, numbered, read_column};
 use ferrolite_sql_bytecode::operands::expression_output;
 use ferrolite_sql_bytecode::programs::{self, allocate, at, goto, target};
 use ferrolite_sql_bytecode::seeks::Bound;
@@ -28,12 +28,7 @@ impl Seek {
         let scan = ordered_loop(program, arm, key)?;
         let (entry, fixed) = (programs::len(program), scan.fixed_columns());
         let register = allocate(program, fixed + 1);
-        let prefix = (0..fixed).map(|column| Insn::Column {
-            cursor_id: scan.cursor,
-            column,
-            dest: register + column,
-            default: None,
-        });
+        let prefix = (0..fixed).map(|column| read_column(scan.cursor, column, register + column));
         let from = Bound {
             register,
             count: fixed + 1,
@@ -52,10 +47,7 @@ impl Seek {
     /// Returns the code for the address `start` that makes the arm seek to the value in a register when it is resumed next.
     /// The code continues at `done`.
     pub(super) fn prepare(&self, start: usize, value: usize, done: usize) -> Vec<Insn> {
-        let mut code = vec![Insn::IsNull {
-            reg: value,
-            target_pc: target(done),
-        }];
+        let mut code = vec![if_null(value, target(done))];
         if self.needs_integer {
             let is_integer = Insn::IsType {
                 reg: value,

@@ -13,13 +13,14 @@ use ferrolite_sql_syntax::ast::scope::{ROWID, ResolvedColumn, Scope, Source, ali
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::{Index, IndexColumn};
 use turso_parser::ast::{
-    As, Distinctness, Expr, FromClause, Indexed, JoinedSelectTable, Name, OneSelect, Operator,
-    QualifiedName, ResultColumn, Select, SelectTable, Type,
+    As, Distinctness, Expr, Indexed, OneSelect, Operator, QualifiedName, ResultColumn, Select,
+    SelectTable, Type,
 };
 
 use super::Row;
+use crate::ast::build::{self, name, number, qualified, shown, subquery};
+use crate::ast::clauses;
 use crate::conditions::{compare, is_value, own_column};
-use crate::subqueries::build::{number, subquery};
 use crate::subqueries::columns::References;
 
 /// The aliases of the subquery and of the table in the join.
@@ -153,23 +154,12 @@ impl<'a> Lookup<'a> {
             None => Indexed::NotIndexed,
         };
         let found = SelectTable::Table(table_name, Some(As::As(name(TABLE))), Some(indexed));
-        let from = FromClause {
-            joins: vec![JoinedSelectTable {
-                operator: CROSS,
-                table: Box::new(found),
-                constraint: None,
-            }],
-            ..subquery(query, Some(name(QUERY)))
-        };
-        let mut join = plain(vec![shown(qualified(TABLE, &rowid))], Some(from));
-        if let OneSelect::Select { where_clause, .. } = &mut join {
-            *where_clause = chain(equalities.collect(), Operator::And).map(Box::new);
-        }
-        Some(Expr::InSelect {
-            lhs: Box::new(qualified(&self.source.name, &rowid)),
-            not: false,
-            rhs: Box::new(alone(join)),
-        })
+        let mut from = subquery(query, Some(name(QUERY)));
+        from.joins.push(build::join(CROSS, found));
+        let condition = chain(equalities.collect(), Operator::And).map(Box::new);
+        let join = build::select(vec![shown(qualified(TABLE, &rowid))], Some(from), condition);
+        let own = qualified(&self.source.name, &rowid);
+        Some(Expr::in_select(own, false, alone(join)))
     }
 }
 
@@ -203,13 +193,8 @@ fn fixed_value<'t>(
 
 /// Whether a query has a single row, or groups by nothing but its columns at these positions. Only speed depends on it.
 fn is_unique_by(query: &Select, positions: &[usize]) -> bool {
-    let OneSelect::Select {
-        columns,
-        from,
-        group_by,
-        ..
-    } = &query.body.select
-    else {
+    let one = &query.body.select;
+    let OneSelect::Select { columns, from, .. } = one else {
         return false;
     };
     let is_at = |term: &Expr, at: usize| {
@@ -221,9 +206,7 @@ fn is_unique_by(query: &Select, positions: &[usize]) -> bool {
             || *term == *number(at + 1)
     };
     let is_key = |term: &Expr| positions.iter().any(|at| is_at(term, *at));
-    let is_grouped = group_by
-        .as_ref()
-        .is_some_and(|it| it.exprs.iter().all(|term| is_key(term)));
+    let is_grouped = clauses::group_by(one).is_some_and(|it| it.exprs.iter().all(|it| is_key(it)));
     query.body.compounds.is_empty() && (from.is_none() || is_grouped)
 }
 
@@ -231,16 +214,15 @@ fn is_unique_by(query: &Select, positions: &[usize]) -> bool {
 fn name_columns(query: &mut Select, scope: &Scope<'_>) -> Option<Vec<String>> {
     // The ORDER BY of a compound query refers to the present names.
     let is_sorted_by_name = !query.body.compounds.is_empty() && !query.order_by.is_empty();
-    if let OneSelect::Select { columns, .. } = &mut query.body.select {
-        for (at, column) in columns.iter_mut().enumerate() {
-            if let ResultColumn::Expr(_, alias) = column
-                && !alias.as_ref().is_some_and(As::is_explicit)
-            {
-                if is_sorted_by_name {
-                    return None;
-                }
-                *alias = Some(As::As(name(&format!("ferrolite_{}", at + 1))));
+    let columns = clauses::columns_mut(&mut query.body.select);
+    for (at, column) in columns.iter_mut().enumerate() {
+        if let ResultColumn::Expr(_, alias) = column
+            && !alias.as_ref().is_some_and(As::is_explicit)
+        {
+            if is_sorted_by_name {
+                return None;
             }
+            *alias = Some(As::As(name(&format!("ferrolite_{}", at + 1))));
         }
     }
     let outputs = scope.outputs(query);
@@ -271,16 +253,4 @@ fn without_duplicates(query: Select, names: &[String]) -> Select {
         *distinctness = Some(Distinctness::Distinct);
     }
     alone(select)
-}
-
-fn name(text: &str) -> Name {
-    Name::exact(text.to_owned())
-}
-
-fn qualified(table: &str, column: &str) -> Expr {
-    Expr::Qualified(name(table), name(column))
-}
-
-fn shown(expr: Expr) -> ResultColumn {
-    ResultColumn::Expr(Box::new(expr), None)
 }

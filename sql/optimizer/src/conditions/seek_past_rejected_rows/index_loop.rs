@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ferrolite_sql_bytecode::instructions::{index_of, numbered};
+use ferrolite_sql_bytecode::instructions::{index_of, numbered, read_column};
 use ferrolite_sql_bytecode::programs::{self, address};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use limbo_core::schema::{Index, IndexColumn};
@@ -31,12 +31,7 @@ impl IndexLoop {
     pub(super) fn read(&self, column: usize, dest: usize) -> Insn {
         let cursor_id = self.cursor_id;
         match column < self.index.columns.len() {
-            true => Insn::Column {
-                cursor_id,
-                column,
-                dest,
-                default: None,
-            },
+            true => read_column(cursor_id, column, dest),
             false => Insn::IdxRowId { cursor_id, dest },
         }
     }

@@ -65,8 +65,17 @@ pub(super) fn find(
     let entries: HashMap<usize, usize> = entries.collect();
     let mut found = Vec::new();
     for index_loop in loops {
-        let mut analysis = Analysis::new(program, &index_loop);
-        analysis.table = table(program, &index_loop, schema, others);
+        let mut analysis = Analysis {
+            program,
+            table: table(program, &index_loop, schema, others),
+            index_loop: &index_loop,
+            table_cursor: None,
+            registers: HashMap::new(),
+            assignments: Vec::new(),
+            pending: BTreeMap::new(),
+            test: Test::default(),
+            rejections: Vec::new(),
+        };
         let first = body(program, &index_loop);
         // Other edits enter a loop at its start too, where an outer join would set its flag.
         let is_entered = |at: usize| {
@@ -163,21 +172,7 @@ struct Analysis<'p> {
     rejections: Vec<Rejection>,
 }
 
-impl<'p> Analysis<'p> {
-    fn new(program: &'p PreparedProgram, index_loop: &'p IndexLoop) -> Self {
-        Self {
-            program,
-            table: None,
-            index_loop,
-            table_cursor: None,
-            registers: HashMap::new(),
-            assignments: Vec::new(),
-            pending: BTreeMap::new(),
-            test: Test::default(),
-            rejections: Vec::new(),
-        }
-    }
-
+impl Analysis<'_> {
     /// Analyzes the instruction at an address. Returns the next address, or `None` where the analysis ends.
     fn step(&mut self, at: usize) -> Option<usize> {
         self.arrive(at);

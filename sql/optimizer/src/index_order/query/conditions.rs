@@ -3,12 +3,12 @@
 use ferrolite_sql_bytecode::{Affinity, CollationSeq};
 use ferrolite_sql_syntax::ast::row_values::core;
 use ferrolite_sql_syntax::ast::{patterns, properties};
-use turso_parser::ast::{Expr, FromClause, JoinConstraint, Literal, Operator};
+use turso_parser::ast::{Expr, JoinConstraint, Literal, Operator};
 
-use super::comparisons::{Comparison, comparisons};
 use super::names::{collation_of, explicit_collation, operand_of};
 use super::{Operand, Query, Set, Test};
-use crate::conditions::disjuncts;
+use crate::conditions::comparisons::{Comparison, index_tests};
+use crate::conditions::{conjuncts, conjuncts_of, disjuncts};
 
 /// A conjunction of conditions on one table.
 #[derive(Default)]
@@ -37,13 +37,9 @@ pub(crate) struct Term<'a> {
 }
 
 impl<'a> Query<'a> {
-    pub(super) fn add_conditions(
-        &mut self,
-        from: &'a FromClause,
-        condition: Option<&'a Expr>,
-    ) -> Option<()> {
+    pub(super) fn add_conditions(&mut self) -> Option<()> {
         let mut known = Vec::new();
-        for (at, join) in (1..).zip(&from.joins) {
+        for (at, join) in (1..).zip(&self.clauses.from.joins) {
             let is_left = properties::is_left(join.operator);
             self.add_merged_columns(at, is_left)?;
             let Some(JoinConstraint::On(on)) = &join.constraint else {
@@ -55,12 +51,10 @@ impl<'a> Query<'a> {
             }
             // A reference to a table further right is an error, and reordering must not hide it.
             self.is_fixed |= self.uses(on)?.tables >> at > 1;
-            let on = self.conjunction(on)?.into_iter().nth(at)?;
+            let on = self.conditions(conjuncts(on))?.into_iter().nth(at)?;
             self.tables.get_mut(at)?.on = on;
         }
-        if let Some(condition) = condition {
-            properties::parts(condition, &mut known);
-        }
+        known.extend(conjuncts_of(self.clauses.condition));
         let filters = self.conditions(known)?;
         for (table, mut filters) in self.tables.iter_mut().zip(filters) {
             filters.terms.append(&mut table.filters.terms);
@@ -100,12 +94,6 @@ impl<'a> Query<'a> {
         Some(())
     }
 
-    fn conjunction(&self, condition: &'a Expr) -> Option<Vec<Conditions<'a>>> {
-        let mut parts = Vec::new();
-        properties::parts(condition, &mut parts);
-        self.conditions(parts)
-    }
-
     /// Returns what a list of conjuncts requires of each table.
     fn conditions(&self, parts: Vec<&'a Expr>) -> Option<Vec<Conditions<'a>>> {
         let empty = |_| Conditions {
@@ -117,7 +105,8 @@ impl<'a> Query<'a> {
             if let Expr::Binary(_, Operator::Or, _) = part {
                 let mut choices: Vec<_> = all.iter().map(|_| Vec::new()).collect();
                 for side in disjuncts(part) {
-                    for (choice, side) in choices.iter_mut().zip(self.conjunction(side)?) {
+                    for (choice, side) in choices.iter_mut().zip(self.conditions(conjuncts(side))?)
+                    {
                         choice.push(side);
                     }
                 }
@@ -130,7 +119,7 @@ impl<'a> Query<'a> {
             if tables.is_power_of_two() {
                 all.get_mut(tables.ilog2() as usize)?.written.push(part);
             }
-            for comparison in comparisons(part) {
+            for comparison in index_tests(part) {
                 if let Some((table, term)) = self.term(&comparison) {
                     all.get_mut(table)?.terms.push(term);
                 }
@@ -144,7 +133,11 @@ impl<'a> Query<'a> {
         let (table, operand) = self.operand(expr, self.uses(expr)?.tables)?;
         let mut needs = 0;
         let mut sides = vec![comparison.operand];
-        if let Some(value) = comparison.value {
+        // For a list, the first value that is not a literal or a parameter stands for all.
+        let is_list = matches!(comparison.test, Test::List(_));
+        let mut values = comparison.values.iter().map(|it| &**it);
+        let value = values.find(|it| !is_list || !patterns::is_literal_or_parameter(it));
+        if let Some(value) = value {
             needs = self.uses(value)?.tables;
             is_found_by(self.scope.affinity(expr), self.scope.affinity(value)).then_some(())?;
             sides.insert(usize::from(!comparison.is_swapped), value);
@@ -160,9 +153,9 @@ impl<'a> Query<'a> {
             test: comparison.test,
             collation: collation.unwrap_or(CollationSeq::Binary),
             needs,
-            is_column: comparison.value.is_some_and(patterns::is_column),
+            is_column: value.is_some_and(patterns::is_column),
             is_given: matches!(
-                comparison.value,
+                value,
                 Some(Expr::Variable(_) | Expr::Literal(Literal::Numeric(_) | Literal::String(_)))
             ),
         };

@@ -32,7 +32,7 @@ impl Key<'_> {
 impl<'a> Query<'a> {
     /// Returns the key of each term of ORDER BY, if it has one.
     pub(crate) fn sort_terms(&self) -> impl Iterator<Item = Option<Key<'a>>> {
-        self.order_by.iter().map(|term| {
+        self.clauses.order_by.iter().map(|term| {
             let descends = term.order == Some(SortOrder::Desc);
             self.key(&term.expr, descends, term.nulls)
         })
@@ -40,7 +40,7 @@ impl<'a> Query<'a> {
 
     /// Returns the key of each term of GROUP BY, if it has one.
     pub(crate) fn group_terms(&self) -> impl Iterator<Item = Option<Key<'a>>> {
-        self.group_by.iter().map(|term| {
+        self.clauses.group_by.iter().map(|term| {
             // Here a column takes precedence over an alias.
             let is_ambiguous = self.uses(term).is_some_and(|it| it.may_use_alias);
             self.key(term, false, None).filter(|_| !is_ambiguous)
@@ -57,8 +57,8 @@ impl<'a> Query<'a> {
             }
             keys.push(key);
         }
-        self.key_count = self.order_by.len();
-        if !self.group_by.is_empty() {
+        self.key_count = self.clauses.order_by.len();
+        if !self.clauses.group_by.is_empty() {
             let mut groups: Vec<Key<'a>> = self.group_terms().collect::<Option<_>>()?;
             (keys.len() == self.key_count).then_some(())?;
             self.groups.clone_from(&groups);
@@ -75,7 +75,7 @@ impl<'a> Query<'a> {
     }
 
     fn key(&self, term: &'a Expr, descends: bool, nulls: Option<NullsOrder>) -> Option<Key<'a>> {
-        let shown = top_n_sort::shown(core(term), self.columns)?;
+        let shown = top_n_sort::shown(core(term), self.clauses.columns)?;
         let (inner, has_plus) = match core(shown) {
             Expr::Unary(UnaryOperator::Positive, inner) => (&**inner, true),
             expr => (expr, false),

@@ -5,11 +5,12 @@ use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::patterns;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, Source, aliased_in};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use limbo_core::schema::{Column, Index};
-use turso_parser::ast::{Expr, ResultColumn};
+use turso_parser::ast::Expr;
 
 use super::{Query, Set};
+use crate::ast::clauses;
+use crate::ast::visitors::each_scoped_expr;
 
 /// A value of a row that an index may contain.
 #[derive(Clone, Copy)]
@@ -61,11 +62,8 @@ impl<'a> Query<'a> {
         let declared = declared.map_or(&[][..], |it| it.columns());
         let mut all = declared.iter().enumerate();
         let has_all = all.all(|(at, column)| column.is_rowid_alias() || has(at));
-        self.condition.is_none_or(covers)
-            && self.columns.iter().all(|column| match column {
-                ResultColumn::Expr(expr, _) => covers(expr),
-                ResultColumn::Star | ResultColumn::TableStar(_) => has_all,
-            })
+        let mut columns = self.clauses.columns.iter().map(clauses::column);
+        self.clauses.condition.is_none_or(covers) && columns.all(|it| it.map_or(has_all, covers))
     }
 
     /// Returns what an expression refers to, or `None` if one of its names is not a column.
@@ -80,7 +78,12 @@ impl<'a> Query<'a> {
         if patterns::is_column(expr) {
             uses.add(expr, self.scope);
         } else if !patterns::is_literal_or_parameter(expr) {
-            visit::expr(&mut expr.clone(), self.scope, &mut uses).ok()?;
+            let add = |it: &Expr, scope: &Scope<'_>| {
+                if patterns::is_column(it) {
+                    uses.add(it, scope);
+                }
+            };
+            each_scoped_expr(&mut expr.clone(), self.scope, add).ok()?;
         }
         (!uses.is_unresolved).then_some(uses)
     }
@@ -110,21 +113,12 @@ impl Uses<'_> {
             }
         }
         if let Expr::Id(name) | Expr::Name(name) = name
-            && let Some(aliased) = aliased_in(self.query.columns, name.as_str())
+            && let Some(aliased) = aliased_in(self.query.clauses.columns, name.as_str())
         {
             self.may_use_alias |= scope.column(aliased).is_none_or(|other| {
                 !std::ptr::eq(other.source, column.source) || other.column != column.column
             });
         }
-    }
-}
-
-impl Visitor for Uses<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if patterns::is_column(expr) {
-            self.add(expr, scope);
-        }
-        Ok(Descend::Yes)
     }
 }
 

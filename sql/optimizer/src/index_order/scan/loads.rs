@@ -24,36 +24,39 @@ pub(crate) fn loads(
         address = address.checked_sub(1)?;
         let (cursor, dest, columns) = match at(program, address)? {
             Insn::RealAffinity { .. } => continue,
-            Insn::RowId { cursor_id, dest } | Insn::IdxRowId { cursor_id, dest } => {
-                (*cursor_id, *dest, vec![None])
-            }
-            Insn::Column {
-                cursor_id,
-                column,
-                dest,
-                ..
-            } => (*cursor_id, *dest, vec![Some(*column)]),
-            Insn::ColumnRange {
-                cursor_id,
-                start_column,
-                dest,
-                defaults,
-            } => {
-                let columns = (*start_column..).take(defaults.len());
-                (*cursor_id, *dest, columns.map(Some).collect())
-            }
-            _ => return None,
+            other => loaded_by(other)?,
         };
         if dest < registers.start || dest + columns.len() + found.len() != registers.end {
             return None;
         }
-        found.extend(
-            columns
-                .into_iter()
-                .rev()
-                .map(|column| Load { cursor, column }),
-        );
+        let columns = columns.into_iter().rev();
+        found.extend(columns.map(|column| Load { cursor, column }));
     }
     found.reverse();
     Some((found, address))
+}
+
+/// Returns the cursor from which an instruction loads values, the register of the first, and their [columns](Load).
+pub(crate) fn loaded_by(instruction: &Insn) -> Option<(usize, usize, Vec<Option<usize>>)> {
+    match *instruction {
+        Insn::RowId { cursor_id, dest } | Insn::IdxRowId { cursor_id, dest } => {
+            Some((cursor_id, dest, vec![None]))
+        }
+        Insn::Column {
+            cursor_id,
+            column,
+            dest,
+            ..
+        } => Some((cursor_id, dest, vec![Some(column)])),
+        Insn::ColumnRange {
+            cursor_id,
+            start_column,
+            dest,
+            ref defaults,
+        } => {
+            let columns = (start_column..).take(defaults.len());
+            Some((cursor_id, dest, columns.map(Some).collect()))
+        }
+        _ => None,
+    }
 }

@@ -1,6 +1,6 @@
 //! Changes the order in which a loop visits its range.
 
-use ferrolite_sql_bytecode::instructions::copy;
+use ferrolite_sql_bytecode::instructions::{copy, if_true, integer, set_null};
 use ferrolite_sql_bytecode::programs::{self, goto, target};
 use ferrolite_sql_bytecode::seeks::{self, Bound};
 use ferrolite_sql_bytecode::{CmpInsFlags, CollationSeq, Insn, PreparedProgram};
@@ -21,12 +21,12 @@ impl Scan {
             return Ok(());
         }
         // The original seek remains: it ends the loop if the range is empty.
-        let open = programs::replace(program, self.open, goto(programs::len(program)))?;
+        let open = programs::divert(program, self.open)?;
         programs::append(program, [open]);
         let start = self.start.map(|start| self.save(program, start));
         if self.end.is_some() {
             programs::append(program, [goto(self.open + 1)]);
-            let first = programs::replace(program, self.top, goto(programs::len(program)))?;
+            let first = programs::divert(program, self.top)?;
             if self.ends_at_null {
                 programs::append(program, [first]);
             }
@@ -49,45 +49,27 @@ impl Scan {
             count: fixed + 1,
             is_inclusive,
         };
-        let pass = |value| Insn::Integer {
-            value,
-            dest: is_second,
-        };
-        let null = Insn::Null {
-            dest: key + fixed,
-            dest_end: None,
-        };
-        programs::append(program, [null]);
+        let pass = |value| integer(value, is_second);
+        programs::append(program, [set_null(key + fixed)]);
         programs::append(program, start.map(|start| copy(start.register, key, fixed)));
         let second = programs::len(program) + 2;
         programs::append(program, [pass(0), goto(second)]);
         programs::append(program, [pass(1)]);
-        let second_test = self.append_pass(
-            program,
-            is_forward,
-            from,
-            Some(nulls(!includes_nulls)),
-            self.exit,
-        );
-        programs::replace(program, second - 1, goto(programs::len(program)))?;
+        let skipped_end = Some(nulls(!includes_nulls));
+        let second_test = self.append_pass(program, is_forward, from, skipped_end, self.exit);
+        programs::divert(program, second - 1)?;
         let first_test =
             self.append_pass(program, is_forward, Some(nulls(includes_nulls)), to, second);
         let step = programs::len(program);
         programs::replace(program, self.step, goto(step))?;
-        programs::append(
-            program,
-            [
-                Insn::If {
-                    reg: is_second,
-                    target_pc: target(step + 3),
-                    jump_if_null: false,
-                },
-                self.advance(is_forward, first_test),
-                goto(second),
-                self.advance(is_forward, second_test),
-                goto(self.exit),
-            ],
-        );
+        let block = [
+            if_true(is_second, target(step + 3)),
+            self.advance(is_forward, first_test),
+            goto(second),
+            self.advance(is_forward, second_test),
+            goto(self.exit),
+        ];
+        programs::append(program, block);
         Ok(())
     }
 
@@ -148,17 +130,9 @@ impl Scan {
 
     /// Returns the instruction that finds the first row from a bound, and jumps to `exit` if there is none.
     pub(crate) fn seek(&self, is_forward: bool, from: Option<Bound>, exit: usize) -> Insn {
-        let (cursor_id, pc_if_empty) = (self.cursor, target(exit));
         match from {
-            Some(bound) => bound.seek(cursor_id, self.index.is_some(), is_forward, exit),
-            None if is_forward => Insn::Rewind {
-                cursor_id,
-                pc_if_empty,
-            },
-            None => Insn::Last {
-                cursor_id,
-                pc_if_empty,
-            },
+            Some(bound) => bound.seek(self.cursor, self.index.is_some(), is_forward, exit),
+            None => seeks::first_row(self.cursor, is_forward, target(exit)),
         }
     }
 
