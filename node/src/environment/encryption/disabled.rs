@@ -23,11 +23,7 @@ pub(crate) struct Settings;
 
 impl Settings {
     #[allow(clippy::unused_self)]
-    pub(crate) fn apply(
-        &self,
-        directory: &Path,
-        _: impl Fn() -> usize,
-    ) -> Result<(Layer, Option<Encryption>), Error> {
+    pub(crate) fn apply(&self, directory: &Path) -> Result<(Layer, Option<Encryption>), Error> {
         require_plain(directory).map(|()| (Layer::default(), None))
     }
 }

@@ -81,6 +81,7 @@ pub const STEPS: &[Step] = &[
     step("cargo fmt",                 Always,   Computing, Nothing,   "formatted"),
     step("no C in the tree",          Always,   Computing, Nothing,   "no_c_in_the_tree"),
     step("clippy",                    Always,   Computing, Nothing,   "lint"),
+    step("node without features",     Always,   Computing, Nothing,   r#"env "$checks" cargo clippy --quiet --locked --lib --no-default-features -p ferrolite-node -p ferrolite-features -- -D warnings"#),
     step("SQL with tiny thresholds",  Always,   Computing, TestBuild, "FERROLITE_TINY_THRESHOLDS=true tests/sql/run"),
     step("SQL cases",                 Turn(3),  Computing, TestBuild, "tests/sql/run"),
     step("random SQL",                Always,   Computing, TestBuild, "tests/workloads/beside-sqlite --seeds 100"),
