@@ -30,6 +30,8 @@ pub mod encryption;
 pub mod functions;
 #[cfg(feature = "http")]
 pub mod http;
+#[cfg(feature = "node")]
+pub mod node;
 #[cfg(feature = "pager")]
 pub mod pager;
 #[cfg(feature = "search")]
@@ -63,6 +65,8 @@ pub fn targets() -> Vec<(&'static str, Target)> {
         functions::TARGETS,
         #[cfg(feature = "http")]
         http::TARGETS,
+        #[cfg(feature = "node")]
+        node::TARGETS,
         #[cfg(feature = "pager")]
         pager::TARGETS,
         #[cfg(feature = "search")]

@@ -164,6 +164,8 @@ replays! {
     "dqlite" dqlite_directory
     "encryption" encrypted_file
     "http" http_connection
+    "node" node_files
+    "node" node_peer
     "pager" pager_changes
     "pager" pager_content
     "pager" pager_snapshot
@@ -188,13 +190,14 @@ replays! {
 /// Every target that has a program or seeds must be listed here, or it would go untested.
 #[test]
 fn every_target_is_replayed() {
-    for dirs in [&["fuzz_targets", "fuzz_targets/sql"][..], &["corpus"]] {
+    let programs = ["fuzz_targets", "fuzz_targets/node", "fuzz_targets/sql"];
+    for dirs in [&programs[..], &["corpus"]] {
         let read = |dir| std::fs::read_dir(manifest_dir().join(dir)).expect("it is there");
         let mut names: Vec<_> = dirs
             .iter()
             .flat_map(read)
             .map(|entry| entry.expect("it was listed").path())
-            .filter(|path| !path.ends_with("sql"))
+            .filter(|path| !path.ends_with("node") && !path.ends_with("sql"))
             .filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned()))
             .collect();
         names.sort();

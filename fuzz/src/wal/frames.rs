@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ferrolite_wal::frames::{
-    Assembler, Base, Committed, ENCODING_DELTA, ENCODING_WHOLE, MAX_DEPTH, Part, PartHeader,
-    PartWriter, Previous, TransactionId,
+    Assembler, Base, Committed, DatabaseState, ENCODING_DELTA, ENCODING_WHOLE, MAX_DEPTH, Part,
+    PartHeader, PartWriter, Previous, TransactionId, Transition,
 };
 use ferrolite_wal::view::FrameLocation;
 
@@ -79,11 +79,18 @@ fn read_part(part: &Part, data: &[u8]) {
         assert_eq!(page.len(), part.page_size() as usize);
         parts.extend(writer.push(*page_no, page).expect("the page was read").1);
     }
+    if let Some(transition) = part.transition() {
+        writer = writer.with_receipts(part.receipts());
+        writer = writer.with_transition(transition);
+    }
     parts.push(writer.finish_for(part.db_size().max(1), part.user()));
     same_pages(&parts, &pages, &BTreeMap::new());
     let last = parts.last().expect("it was pushed").clone();
     let last = Part::decode(last).expect("what was written is read");
-    assert_eq!(last.user(), part.user());
+    assert_eq!(
+        (last.user(), last.transition(), last.receipts()),
+        (part.user(), part.transition(), part.receipts())
+    );
 }
 
 /// Writes the input as pages, some of which are compressible.
@@ -98,6 +105,7 @@ fn write_parts(tape: &mut Tape<'_>) {
         writer = writer.leaning(2);
     }
     let (mut pages, mut parts, mut bases) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let receipts = tape.rest();
     while !tape.is_empty() && pages.len() < MAX_PAGES {
         let page_no = u32::from(tape.byte()) + 1;
         let piece = tape.piece(u8::MAX);
@@ -129,12 +137,23 @@ fn write_parts(tape: &mut Tape<'_>) {
         parts.extend(full);
         pages.push((page_no, page));
     }
+    let to = DatabaseState {
+        pages: db_size,
+        checksum: id.0,
+    };
+    let from = leans.then_some(DatabaseState::EMPTY);
+    let transition = Transition { from, to };
+    let writer = writer.with_receipts(receipts).with_transition(transition);
     parts.push(writer.finish(db_size));
     same_pages(&parts, &pages, &bases);
     let last = Part::decode(parts.remove(parts.len() - 1)).expect("what was written is read");
     assert_eq!(
         (last.database(), last.db_size(), last.id()),
         (name.as_str(), db_size, id)
+    );
+    assert_eq!(
+        (last.transition(), last.receipts()),
+        (Some(transition), receipts)
     );
 }
 

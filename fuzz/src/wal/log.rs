@@ -1,10 +1,11 @@
 //! Fuzz target for corrupt and forged log files.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use ferrolite_wal::backend::MemBackend;
+use ferrolite_wal::backend::{Backend, BackendFile, Layer, Layout, MemBackend, Transform};
 use ferrolite_wal::{Log, LogOptions, Record, inspect};
 
 use super::files::{Files, contents, damage, directory, flip};
@@ -18,12 +19,14 @@ const RECORDS_AT: usize = 4096;
 /// Opening a corrupt log does not panic and returns no entry that was never written, and the log stays usable.
 ///
 /// The first byte selects the fault: a single flipped bit, after which any loss must be *reported*; arbitrary
-/// corruption; or forgery with recomputed checksums, after which any content is allowed, but no panic.
+/// corruption; or forgery with recomputed checksums, after which any content is allowed, but no panic. Its highest bit
+/// selects segments with gaps, as on an encrypted disk.
 pub fn wal_log(data: &[u8]) {
     let mut tape = Tape::new(data);
-    let valid = valid_log();
+    let fault = tape.byte();
+    let valid = valid_log(fault >= 128);
     let mut files = valid.files.clone();
-    match tape.byte() % 4 {
+    match fault % 4 {
         0 => {
             flip(&mut files, &mut tape);
             check(&directory(&files), valid, Guarantee::AllOrReported);
@@ -62,8 +65,51 @@ fn options() -> LogOptions {
     options
 }
 
+/// Stores files as they are, but in blocks like those of encryption, so that the log leaves gaps.
+#[derive(Debug)]
+struct Blocks<F>(F);
+
+impl Transform for Blocks<()> {
+    fn wrap(self: Arc<Self>, file: Arc<dyn BackendFile>, _: Layout) -> Arc<dyn BackendFile> {
+        Arc::new(Blocks(file))
+    }
+}
+
+impl BackendFile for Blocks<Arc<dyn BackendFile>> {
+    fn len(&self) -> io::Result<u64> {
+        self.0.len()
+    }
+
+    fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize> {
+        self.0.read_at(offset, buf)
+    }
+
+    fn write_at(&self, offset: u64, buf: &[u8]) -> io::Result<()> {
+        self.0.write_at(offset, buf)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.0.set_len(len)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.0.sync()
+    }
+
+    fn block_bytes(&self) -> u32 {
+        460
+    }
+}
+
+fn mount(disk: &MemBackend, has_gaps: bool) -> Arc<dyn Backend> {
+    let layer = has_gaps.then(|| Layer::new(Arc::new(Blocks(()))));
+    let disk = Arc::new(disk.clone());
+    layer.unwrap_or_default().directory(disk, Layout::Records)
+}
+
 /// A log that was written without faults.
 struct ValidLog {
+    has_gaps: bool,
     files: Files,
     /// Its entries, by index.
     entries: BTreeMap<u64, Record>,
@@ -83,12 +129,13 @@ fn record(index: u64, term: u64, len: usize) -> Record {
 }
 
 /// Builds three segments. The second supersedes the end of the first, and the third starts because the second is full.
-fn valid_log() -> &'static ValidLog {
-    static VALID: OnceLock<ValidLog> = OnceLock::new();
-    VALID.get_or_init(|| {
+fn valid_log(has_gaps: bool) -> &'static ValidLog {
+    static VALID: [OnceLock<ValidLog>; 2] = [OnceLock::new(), OnceLock::new()];
+    VALID[usize::from(has_gaps)].get_or_init(|| {
         let backend = MemBackend::new();
-        let (log, _) = Log::open(Arc::new(backend.clone()), options()).expect("an empty log");
+        let (log, _) = Log::open(mount(&backend, has_gaps), options()).expect("an empty log");
         let mut valid = ValidLog {
+            has_gaps,
             files: Vec::new(),
             entries: BTreeMap::new(),
             superseded: Vec::new(),
@@ -112,6 +159,9 @@ fn valid_log() -> &'static ValidLog {
         }
         drop(log);
         valid.files = contents(&backend);
+        let first = valid.files.iter().find(|(name, _)| name.ends_with(".log"));
+        let version = first.map(|(_, bytes)| bytes[8]);
+        assert_eq!(version, Some(1 + u8::from(has_gaps)));
         valid
     })
 }
@@ -120,7 +170,7 @@ fn check(disk: &MemBackend, valid: &ValidLog, holds: Guarantee) {
     let before = contents(disk);
     let report = inspect::log(disk);
     assert!(contents(disk) == before, "looking changed something");
-    let (log, recovery) = match Log::open(Arc::new(disk.clone()), options()) {
+    let (log, recovery) = match Log::open(mount(disk, valid.has_gaps), options()) {
         Ok(opened) => opened,
         Err(error) => {
             assert!(
@@ -169,7 +219,7 @@ fn check(disk: &MemBackend, valid: &ValidLog, holds: Guarantee) {
             );
         }
     }
-    append_and_reopen(disk, log, readable, holds);
+    append_and_reopen(mount(disk, valid.has_gaps), log, readable, holds);
 }
 
 /// Returns the readable entries, each read both alone and as part of a range.
@@ -207,7 +257,7 @@ fn readable(log: &Log) -> BTreeMap<u64, Record> {
 
 /// An opened log accepts new entries and keeps them along with the old ones, even if its tail was lost.
 fn append_and_reopen(
-    disk: &MemBackend,
+    disk: Arc<dyn Backend>,
     log: Log,
     mut readable: BTreeMap<u64, Record>,
     holds: Guarantee,
@@ -230,7 +280,7 @@ fn append_and_reopen(
     }
     drop(log);
     readable.insert(next, new);
-    let again = Log::open(Arc::new(disk.clone()), options());
+    let again = Log::open(disk, options());
     if holds == Guarantee::Anything {
         return;
     }

@@ -45,7 +45,7 @@ pub(crate) struct Identity {
 }
 
 /// The first frame of a connection, in which a node describes itself.
-pub(super) struct Hello {
+pub(crate) struct Hello {
     pub(super) capabilities: u16,
     pub(super) cluster: ClusterId,
     pub(super) from: NodeId,
@@ -73,7 +73,7 @@ pub(crate) enum Answer {
 }
 
 impl Answer {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         match self {
             Self::Refused(reason) => [&[0], reason.as_bytes()].concat(),
             Self::Accepted => vec![1],
@@ -82,7 +82,7 @@ impl Answer {
         }
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         Some(match bytes.split_first()? {
             (0, reason) => Self::Refused(String::from_utf8_lossy(reason).into()),
             (1, _) => Self::Accepted,
@@ -114,7 +114,7 @@ pub(super) fn functions_checksum(functions: &ferrolite_sql::Functions) -> u32 {
 }
 
 impl Hello {
-    pub(super) fn encode(&self) -> BytesMut {
+    pub(crate) fn encode(&self) -> BytesMut {
         let mut hello = BytesMut::new();
         hello.put_slice(MAGIC);
         hello.put_u16_le(VERSION);
@@ -135,7 +135,7 @@ impl Hello {
         hello
     }
 
-    pub(super) fn decode(mut bytes: Bytes) -> Result<Self, String> {
+    pub(crate) fn decode(mut bytes: Bytes) -> Result<Self, String> {
         if bytes.len() < MIN_HELLO_BYTES || !bytes.starts_with(MAGIC) {
             return Err("invalid peer handshake".to_owned());
         }

@@ -11,6 +11,7 @@
 
 mod backup;
 mod disk;
+mod formats;
 mod network;
 mod node;
 mod session;
@@ -18,6 +19,7 @@ mod world;
 
 pub use self::backup::{Restored, SimBackup, backup_settings};
 pub use self::disk::{database_file, database_place, log_has, log_place};
+pub use self::formats::Format;
 pub use self::network::Network;
 pub use self::node::{Greeting, Original, Setup, SimNode, SimStatus};
 pub use self::session::{Refused, Session as SimSession};

@@ -106,7 +106,7 @@ pub(crate) struct SavedHardState {
 }
 
 impl SavedHardState {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         [
             &self.state.encode()[..],
             &self.incarnation.to_le_bytes(),
@@ -115,7 +115,7 @@ impl SavedHardState {
         .concat()
     }
 
-    pub(super) fn decode(payload: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(payload: &[u8]) -> Option<Self> {
         let (state, rest) = payload.split_at_checked(HardState::default().encode().len())?;
         Some(Self {
             state: HardState::decode(state).ok()?,

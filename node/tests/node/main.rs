@@ -9,9 +9,13 @@ mod coordination;
 mod copies;
 mod dqlite_migration;
 mod embedded;
+mod fuzz_targets;
 mod gateway;
 mod http;
 mod outcomes;
 mod support;
 mod tls;
 mod users;
+
+/// The type of the fuzz targets.
+pub type Target = fn(&[u8]);

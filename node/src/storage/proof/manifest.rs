@@ -36,7 +36,7 @@ pub(crate) struct Manifest {
 }
 
 impl Manifest {
-    pub(super) fn encode(&self, generation: u64) -> Vec<u8> {
+    pub(crate) fn encode(&self, generation: u64) -> Vec<u8> {
         let mut body = Vec::new();
         for number in [
             generation,
@@ -70,7 +70,7 @@ impl Manifest {
     }
 
     /// Returns the generation and the manifest, unless the bytes are corrupt.
-    pub(super) fn decode(bytes: &[u8]) -> Option<(u64, Self)> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<(u64, Self)> {
         let mut rest = bytes
             .strip_prefix(MAGIC)?
             .strip_prefix(&VERSION.to_le_bytes())?;

@@ -65,7 +65,7 @@ impl Evidence {
         self.peers.truncate(MAX_PEERS);
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(128);
         for number in [
             self.incarnation,
@@ -85,7 +85,7 @@ impl Evidence {
         bytes
     }
 
-    pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
         Some(Self {
             incarnation: bytes.try_get_u64_le().ok()?,
             log_salt: bytes.try_get_u64_le().ok()?,
