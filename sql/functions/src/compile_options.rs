@@ -4,8 +4,9 @@ use limbo_core::Value;
 
 pub(crate) const USED: &str = "sqlite_compileoption_used";
 
-/// The options that applications may rely on.
-const OPTIONS: &[&str] = &[
+/// The options that applications may rely on, as `PRAGMA compile_options` lists them.
+pub const OPTIONS: [&str; 11] = [
+    "ENABLE_DBSTAT_VTAB",
     "ENABLE_FTS3",
     "ENABLE_FTS3_PARENTHESIS",
     "ENABLE_FTS4",
@@ -13,6 +14,8 @@ const OPTIONS: &[&str] = &[
     "ENABLE_JSON1",
     "ENABLE_MATH_FUNCTIONS",
     "ENABLE_RTREE",
+    "OMIT_LOAD_EXTENSION",
+    "OMIT_SHARED_CACHE",
     "THREADSAFE=1",
 ];
 

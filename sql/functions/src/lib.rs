@@ -18,7 +18,7 @@
 pub mod affinity;
 pub mod application;
 pub mod arguments;
-mod compile_options;
+pub mod compile_options;
 pub mod dates;
 pub mod declared_text;
 mod extensions;

@@ -143,7 +143,8 @@ fn settings_that_matter() {
         PRAGMA busy_timeout => 5000
         SELECT timeout FROM pragma_busy_timeout => 5000
         SELECT j.journal_mode, f.foreign_keys FROM pragma_journal_mode AS j, pragma_foreign_keys AS f => wal|1
-        SELECT count(*) FROM pragma_compile_options WHERE compile_options LIKE 'ENABLE_FTS%' => 4",
+        SELECT count(*) FROM pragma_compile_options WHERE compile_options LIKE 'ENABLE_FTS%' => 4
+        SELECT min(sqlite_compileoption_used(compile_options)) FROM pragma_compile_options => 1",
     );
 }
 

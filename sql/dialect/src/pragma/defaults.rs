@@ -39,6 +39,8 @@ pub(super) fn read(sql: &str) -> Vec<(String, String)> {
             (")", _) if depth == 0 => break,
             (")", _) => depth -= 1,
             (",", _) if depth == 0 => column = None,
+            // A foreign key's action may be SET DEFAULT.
+            _ if depth == 0 && token.is("set") => drop(tokens.next()),
             (_, Some(column)) if depth == 0 && token.is("default") => {
                 let value = default_value(sql, &mut tokens).unwrap_or_default();
                 found.push((column.clone(), value.to_owned()));
@@ -97,7 +99,8 @@ mod tests {
         let sql = "CREATE TABLE \"a(b\" (id INTEGER, a TEXT DEFAULT 'it''s, (', \"b\"\"c\" DEFAULT ( 1+1 ) NOT NULL,
             -- x DEFAULT 5
             d DECIMAL(10, 2) DEFAULT - 1.50, e DEFAULT 1e-5, f DEFAULT(datetime('now', '-1 day'))UNIQUE,
-            g CHECK (g > 'DEFAULT') DEFAULT CURRENT_TIMESTAMP, h, i DEFAULT x'00'NOT NULL, j DEFAULT +.5E+1, CHECK (a <> b))";
+            g CHECK (g > 'DEFAULT') DEFAULT CURRENT_TIMESTAMP, h REFERENCES p ON DELETE SET DEFAULT,
+            i DEFAULT x'00'NOT NULL, j DEFAULT +.5E+1, CHECK (a <> b))";
         let found = read(sql);
         let found: Vec<(&str, &str)> = found
             .iter()

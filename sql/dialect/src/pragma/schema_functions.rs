@@ -119,20 +119,6 @@ const DATABASE_LIST: Function = Function::listing("database_list", &["seq", "nam
 /// Its arguments are the schema and whether to aggregate.
 const DBSTAT: Function = Function::listing(dbstat::NAME, dbstat::COLUMNS);
 
-/// The SQLite compile options that describe this engine.
-const OPTIONS: [&str; 10] = [
-    "ENABLE_DBSTAT_VTAB",
-    "ENABLE_FTS3",
-    "ENABLE_FTS3_PARENTHESIS",
-    "ENABLE_FTS4",
-    "ENABLE_FTS5",
-    "ENABLE_MATH_FUNCTIONS",
-    "ENABLE_RTREE",
-    "OMIT_LOAD_EXTENSION",
-    "OMIT_SHARED_CACHE",
-    "THREADSAFE=1",
-];
-
 /// Types that SQLite shows in upper case, however they were written.
 const STANDARD_TYPES: [&str; 6] = ["ANY", "BLOB", "INT", "INTEGER", "REAL", "TEXT"];
 
@@ -343,7 +329,7 @@ impl Function {
                 let row = |(name, nth)| vec![Value::from_i64(nth), Value::from_text(name)];
                 listed(names.map(row).collect())
             }
-            "compile_options" => listed_names(OPTIONS),
+            "compile_options" => listed_names(ferrolite_sql_functions::compile_options::OPTIONS),
             "database_list" => listed(attached::database_list(connection)),
             "pragma_list" => {
                 let functions = FUNCTIONS.iter().map(|function| function.name);
