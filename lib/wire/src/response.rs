@@ -174,7 +174,7 @@ pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireErro
     let kind = header.kind;
     match (kind, header.schema) {
         (_, 0) | (kind::STATEMENT, 1) => {}
-        (kind::FAILURE..=kind::METADATA | kind::EXPORT_PAGES..=kind::PART, schema) => {
+        (kind::FAILURE..=kind::METADATA | kind::EXPORT_PAGES..=kind::OUTCOME, schema) => {
             return Err(WireError::UnknownSchema { kind, schema });
         }
         (other, _) => return Err(WireError::UnknownResponse(other)),

@@ -257,5 +257,5 @@ fn schema_of(header: Header) -> Result<ParamsSchema, WireError> {
 }
 
 fn is_request(kind: u8) -> bool {
-    matches!(kind, kind::LEADER..=kind::CLIENT | kind::OPEN..=kind::WEIGHT | kind::IMPORT..=kind::RUN)
+    matches!(kind, kind::LEADER..=kind::CLIENT | kind::OPEN..=kind::WEIGHT | kind::IMPORT..=kind::RESOLVE)
 }
