@@ -181,6 +181,15 @@ def test_a_memory_vfs_leaves_no_directory(tmp_path, monkeypatch):
     assert os.listdir() == []
 
 
+@pytest.mark.parametrize("module", [sqlite3, ferrolite])
+@pytest.mark.parametrize("uri", ["file::memory:?mode=ro", "file:m?vfs=memdb&mode=ro"])
+def test_a_database_in_memory_can_be_read_only(module, uri):
+    with contextlib.closing(module.connect(uri, uri=True)) as db:
+        assert one(db, "SELECT count(*) FROM sqlite_master") == 0
+        with pytest.raises(sqlite3.OperationalError, match="readonly"):
+            db.execute("CREATE TABLE t(a)")
+
+
 def leave_a_wal(path):
     code = """
         import sqlite3

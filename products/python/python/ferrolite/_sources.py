@@ -119,10 +119,12 @@ class _TemporarySource(Source):
     def __init__(self, access: Access, setup: str, shared_name: str | None) -> None:
         self._temporary = _local.Temporary.open(shared_name)
         super().__init__(access.settings(self._temporary.database, [], setup), self._temporary.node)
+        # The connection's own client may become read-only.
+        self._owner = self.client
 
     def release(self, may_wait: bool) -> None:
         if self._temporary.release():
-            self.client.discard_database()
+            self._owner.discard_database()
 
 
 def open_source(
@@ -149,13 +151,13 @@ def open_source(
     is_memdb = query.get("vfs") == "memdb"
     if name in ("", ":memory:") or mode == "memory" or is_memdb:
         is_shared = query.get("cache") == "shared" or (is_memdb and name.startswith("/"))
-        return _TemporarySource(access, setup, name if is_shared else None)
-    if (url := _install.url_for(name)) is not None:
+        source: Source = _TemporarySource(access, setup, name if is_shared else None)
+    elif (url := _install.url_for(name)) is not None:
         source = _open_url(url, access, setup, None)
     else:
         settings = access.settings(DEFAULT_DATABASE, [], setup)
         source = _DirectorySource(settings, _local.Directory.open(name, mode == "rwc", converts))
-    if mode == "ro" or query.get("immutable") == "1":
+    if mode == "ro" or (query.get("immutable") == "1" and not source.is_temporary):
         source.client = source.client.read_only()
     return source
 

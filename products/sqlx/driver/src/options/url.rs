@@ -35,7 +35,7 @@ pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> 
     let (name, query) = text.split_once('?').unwrap_or((text, ""));
     let is_in_memory = name.ends_with(":memory:") || query.split('&').any(|it| it == "mode=memory");
     if is_in_memory && !is_of_cluster(text) {
-        return Ok(cluster()?.thrown_away());
+        return Ok(in_memory(cluster()?, query));
     }
     let (scheme, rest) = text.split_at_checked(SCHEME.len()).ok_or(FORM)?;
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
@@ -88,6 +88,12 @@ pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> 
     let is_in_memory =
         is_in_memory && (parsed.database == ":memory:" || !name.ends_with(":memory:"));
     Ok(parsed.read_only(is_read_only).in_memory(is_in_memory))
+}
+
+/// A database in `cluster` for one of SQLite's URLs. Of their options, only the mode has a meaning there.
+fn in_memory(cluster: FerroliteConnectOptions, query: &str) -> FerroliteConnectOptions {
+    let is_read_only = cluster.is_read_only || query.split('&').any(|it| it == "mode=ro");
+    cluster.thrown_away().read_only(is_read_only)
 }
 
 fn builder(mut options: Options) -> Result<Builder, BoxDynError> {
@@ -172,6 +178,12 @@ mod tests {
         ] {
             assert_eq!(parse(url).unwrap().to_url_lossy().as_str(), expected);
         }
+    }
+
+    #[test]
+    fn a_database_in_memory_can_be_read_only() {
+        let open = |query| in_memory(parse("ferrolite://a/app").unwrap(), query).is_read_only;
+        assert!(open("cache=shared&mode=ro") && !open("mode=rwc") && !open(""));
     }
 
     #[test]
