@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::assembler::assemble;
-use ferrolite_sql_bytecode::instructions::{copy, copy_at, numbered, table_of};
+use ferrolite_sql_bytecode::instructions::{copy, copy_at, if_null, numbered, table_of};
 use ferrolite_sql_bytecode::programs::{self, Handle, at, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, native};
 use ferrolite_sql_functions::edit_programs;
@@ -81,10 +81,7 @@ impl Site {
             code.divert(address);
             code.push(original.clone().unwrap_or(Insn::Noop));
             code.push(choose.clone());
-            code.push(Insn::IsNull {
-                reg: other,
-                target_pc: next,
-            });
+            code.push(if_null(other, next));
             code.push(Insn::NotExists {
                 cursor,
                 rowid_reg: other,

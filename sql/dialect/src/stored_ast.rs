@@ -26,9 +26,10 @@ use ferrolite_sql_schema::table_syntax;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::triggers;
 use ferrolite_sql_syntax::ast::visit::{self, Result};
+use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, SqliteDialect};
-use turso_parser::ast::{ColumnConstraint, Expr, Name, QualifiedName, SortedColumn, Stmt};
+use turso_parser::ast::{ColumnConstraint, Expr, Name, QualifiedName, Stmt};
 
 use super::changed_objects::Affected;
 use super::{stages, trigger_bodies};
@@ -234,11 +235,7 @@ fn rewritten_index(kept: &Index, schema: &Schema) -> Option<Index> {
         .columns
         .iter()
         .filter_map(|column| column.expr.as_ref());
-    let sorted = exprs.map(|expr| SortedColumn {
-        expr: expr.clone(),
-        order: None,
-        nulls: None,
-    });
+    let sorted = exprs.map(|expr| build::sorted(expr.clone(), None));
     let written = Stmt::CreateIndex {
         unique: false,
         if_not_exists: false,

@@ -9,11 +9,10 @@ pub(crate) mod narrow_index;
 pub mod statistics;
 pub(crate) mod unread_table;
 
-use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::{clauses, properties};
 use turso_parser::ast::{Expr, Literal, OneSelect, SortedColumn};
 
 use super::top_n_sort;
-use crate::ast::clauses;
 
 /// Whether a value is 0, 1, TRUE or FALSE. As in SQLite, an equality with one of them is expected to match many rows.
 pub(crate) fn is_flag(value: &Expr) -> bool {

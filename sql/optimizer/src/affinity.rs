@@ -8,16 +8,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_syntax::ast::from_clause;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::tables::begins_with;
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::{clauses, from_clause, properties};
 use limbo_core::schema::{Index, Schema, Table};
 use turso_parser::ast::{As, Expr, Literal, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
 use super::value_ranges::compares;
-use crate::ast::clauses;
 
 /// How a value compares: its affinity, and whether its collation is BINARY.
 pub(crate) type Kind = (char, bool);

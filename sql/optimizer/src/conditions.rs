@@ -24,6 +24,8 @@ pub(crate) mod single_table;
 pub(crate) mod skip_scan;
 pub(crate) mod stream_or_branches;
 
+pub(crate) use ferrolite_sql_syntax::ast::properties::conjuncts;
+
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_functions::Case;
 use ferrolite_sql_runtime::MAIN;
@@ -32,17 +34,14 @@ use ferrolite_sql_syntax::ast::patterns::is_literal_or_parameter;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, bracketed};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Origin, ResolvedColumn, Scope};
-use ferrolite_sql_syntax::ast::visit::Result;
-use ferrolite_sql_syntax::ast::{chains, work_limit};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::ast::{chains, clauses, from_clause, work_limit};
+use ferrolite_sql_syntax::edits::build::number;
 use limbo_core::schema::{Index, IndexColumn, Schema};
 use turso_parser::ast::{
     Expr, FromClause, JoinConstraint, Literal, Name, Operator, SelectTable, Stmt, UnaryOperator,
     Update,
 };
-
-use crate::ast::build::number;
-use crate::ast::clauses;
-use crate::ast::visitors::{each_expr, each_scoped_query};
 
 /// A larger operand is not copied.
 const MAX_COPIED_TERMS: usize = 100;
@@ -99,7 +98,7 @@ impl Usage {
 /// when they run again. A range in NOCASE order is valid however LIKE compares letters.
 pub(crate) fn add_ranges(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let mut usage = Usage::default();
-    each_expr(stmt, scope, |it| usage.add(it))?;
+    visit::all_exprs(stmt, scope, Mode::SYNTAX, |it, _| usage.add(it))?;
     if usage.or {
         keyset_bound::rewrite(stmt, scope)?;
     }
@@ -131,9 +130,9 @@ pub(crate) type Rewrite<'r> = dyn FnMut(&mut Vec<Expr>, &Scope<'_>) -> Result + 
 
 /// Applies a rewrite to each WHERE and ON of a statement.
 pub(crate) fn each_filter(stmt: &mut Stmt, outer: &Scope<'_>, rewrite: &mut Rewrite<'_>) -> Result {
-    each_scoped_query(stmt, outer, |select, outer| {
+    visit::selects_done(stmt, outer, Mode::NAMES, |select, outer| {
         let around = Scope::for_query(select, outer);
-        for (from, condition) in properties::members(select).filter_map(clauses::from_mut) {
+        for (_, from, condition) in from_clause::arms(select) {
             rewrite_filters(Some(from), condition, Scope::within(&around), rewrite)?;
         }
         Ok(())
@@ -154,10 +153,7 @@ pub(crate) fn each_filter(stmt: &mut Stmt, outer: &Scope<'_>, rewrite: &mut Rewr
         } => (with, tbl_name, None, where_clause),
         _ => return Ok(()),
     };
-    let mut scope = Scope::within(outer);
-    if let Some(with) = with {
-        scope.define(with);
-    }
+    let mut scope = Scope::for_with(with.as_ref(), outer);
     scope.add_target(table);
     rewrite_filters(from, condition, scope, rewrite)
 }
@@ -200,13 +196,6 @@ fn add_on<'f>(from: &'f mut FromClause, conditions: &mut Vec<&'f mut Expr>) {
             add_on(inner, conditions);
         }
     }
-}
-
-/// Returns the conjuncts of a condition, without their parentheses.
-pub(crate) fn conjuncts(condition: &Expr) -> Vec<&Expr> {
-    let mut found = Vec::new();
-    properties::parts(condition, &mut found);
-    found
 }
 
 /// Like [`conjuncts`], for a clause that may be absent.
@@ -382,7 +371,7 @@ pub(crate) fn lower_bound(origin: &Origin) -> Option<Expr> {
     }
     Some(match column.affinity() {
         Affinity::Text => Expr::Literal(Literal::String("''".to_owned())),
-        _ => Expr::Unary(UnaryOperator::Negative, number("9e999")),
+        _ => Expr::Unary(UnaryOperator::Negative, Box::new(number("9e999"))),
     })
 }
 

@@ -10,19 +10,18 @@
 //! unnoticed. Names must be [qualified](super::qualify_names).
 
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::ast::{from_clause, properties};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, JoinConstraint, JoinedSelectTable, Select, SelectTable, Stmt};
 
 use super::affinity::Tables;
-use crate::ast::visitors::{each_expr, each_query};
 use crate::conditions::own_side;
 
 /// Returns the number of removed joins.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, tables: &Tables) -> Result<usize> {
     let mut done = 0;
-    each_query(stmt, scope, |select| {
+    visit::selects_done(stmt, scope, Mode::SYNTAX, |select, _| {
         let froms = from_clause::froms(select).filter(|from| !properties::has_right(from));
         let joins = froms.flat_map(|from| &from.joins);
         let found = joins.filter_map(|join| found_by_key(join, tables, scope.schema));
@@ -59,7 +58,7 @@ fn found_by_key(join: &JoinedSelectTable, tables: &Tables, schema: &Schema) -> O
 /// Counts the references to a table's columns in a query.
 fn references(select: &mut Select, called: &str, scope: &Scope<'_>) -> Result<usize> {
     let mut count = 0;
-    each_expr(select, scope, |expr| {
+    visit::all_exprs(select, scope, Mode::SYNTAX, |expr, _| {
         let is_it = matches!(expr, Expr::Qualified(table, _) if table.as_str() == called);
         count += usize::from(is_it);
     })?;

@@ -24,10 +24,10 @@ mod substitute;
 mod uses;
 
 use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::properties::{self, Clause, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use ferrolite_sql_syntax::ast::{clauses, from_clause};
 use limbo_core::schema::{self, Schema};
 use turso_parser::ast::{
     Distinctness, Expr, JoinConstraint, JoinedSelectTable, Literal, OneSelect, Operator,
@@ -35,7 +35,6 @@ use turso_parser::ast::{
 };
 
 use super::search_queries::is_searched;
-use crate::ast::clauses;
 use joins::left_last;
 use substitute::{Flattened, substitute, substitute_in_order};
 use uses::{Counted, Uses};
@@ -104,7 +103,7 @@ impl Flatten<'_> {
         one: &mut OneSelect,
         mut order_by: Option<&mut Vec<SortedColumn>>,
     ) -> Result<bool> {
-        let Some((from, where_clause)) = clauses::from_mut(one) else {
+        let Some((_, from, where_clause)) = from_clause::of_arm(one) else {
             return Ok(false);
         };
         let has_subquery =
@@ -185,7 +184,7 @@ impl Flatten<'_> {
             }
             substitute(one, &gone, &scope)?;
             // A condition may now refer to tables that were inside a subquery.
-            if let Some((from, where_clause)) = clauses::from_mut(one) {
+            if let Some((_, from, where_clause)) = from_clause::of_arm(one) {
                 make_inner(from, where_clause.as_deref());
                 left_last(from, where_clause, self.schema)?;
             }

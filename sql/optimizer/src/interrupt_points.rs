@@ -11,13 +11,10 @@
 
 use ferrolite_sql_functions as functions;
 use ferrolite_sql_functions::INTERRUPT_POINT;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::ast::{clauses, properties};
 use turso_parser::ast::Stmt;
-
-use crate::ast::clauses;
-use crate::ast::visitors::each_query;
 
 /// A statement with fewer terms after expansion, about 250 queries, compiles in milliseconds and is left alone.
 pub(crate) const MIN_TERMS: u64 = 20_000;
@@ -25,7 +22,7 @@ pub(crate) const MIN_TERMS: u64 = 20_000;
 pub(crate) const MIN_TRIGGER_TERMS: u64 = 4_000;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    each_query(stmt, scope, |select| {
+    visit::selects_done(stmt, scope, Mode::SYNTAX, |select, _| {
         for member in properties::members(select) {
             clauses::add_condition(member, functions::expr(INTERRUPT_POINT, Vec::new()));
         }

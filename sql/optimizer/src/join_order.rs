@@ -36,10 +36,9 @@ use std::collections::HashSet;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::aggregates::contents;
-use ferrolite_sql_syntax::ast::chains;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::{chains, clauses, from_clause, properties};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     As, Expr, FromClause, Indexed, Name, OneSelect, Operator, QualifiedName, Select, SelectTable,
@@ -50,7 +49,6 @@ use super::access_paths::first_sorted;
 use super::flatten_subqueries::make_inner;
 use super::push_down_predicates::PushDown;
 use super::subquery_to_lateral;
-use crate::ast::clauses::{self, scope_of};
 use crate::conditions::conjuncts;
 use cost::{Plan, Step};
 use keys::Key;
@@ -77,7 +75,7 @@ fn is_pair_by_key(from: &FromClause, condition: Option<&Expr>, outer: &Scope<'_>
     if matches!(*second.table, SelectTable::Sub(..)) {
         return false;
     }
-    let scope = scope_of(from, outer);
+    let scope = Scope::for_from(Some(from), outer);
     let is_key = |expr: &Expr| {
         scope.column(expr).is_some_and(|found| {
             let table = found.source.table().map_or("", |table| table.get_name());
@@ -140,8 +138,8 @@ impl<'s> JoinOrder<'s> {
     }
 
     fn one(&mut self, one: &mut OneSelect, order_by: &[SortedColumn], is_limited: bool) -> Result {
-        match clauses::from_mut(one) {
-            Some((from, where_clause))
+        match from_clause::of_arm(one) {
+            Some((_, from, where_clause))
                 if !from.joins.is_empty() && !properties::has_right(from) =>
             {
                 make_inner(from, where_clause.as_deref());

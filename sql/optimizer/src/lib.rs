@@ -17,7 +17,6 @@
 
 pub mod access_paths;
 pub(crate) mod affinity;
-pub(crate) mod ast;
 pub(crate) mod compounds;
 pub(crate) mod conditions;
 pub(crate) mod eliminate_left_join;
@@ -44,15 +43,14 @@ use std::collections::HashSet;
 use ferrolite_sql_runtime::rule::RuleKind::Optimization;
 use ferrolite_sql_runtime::rule::{self, Rule, RuleInfo, Snapshot, Stage, Trace};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use ferrolite_sql_syntax::ast::{properties, work_limit};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::ast::{from_clause, work_limit};
 use ferrolite_sql_syntax::expansion::Measured;
 use limbo_core::LimboError;
 use limbo_core::schema::Schema;
-use turso_parser::ast::{Expr, FromClause, Select, Stmt};
+use turso_parser::ast::{Expr, FromClause, Stmt};
 
 use affinity::Tables;
-use ast::clauses;
 use compounds::{push_down_limit, sort_compound_arms};
 use flatten_subqueries::Flatten;
 use index_order::join_order_for_limit::JoinOrderForLimit;
@@ -216,26 +214,17 @@ impl Optimizer<'_> {
 
     /// Runs a rule for each FROM clause, before those of its subqueries.
     fn each_join(&mut self, rule: JoinRule) -> Result {
-        let mut visitor = EachJoin(rule, &mut self.changes);
-        visit::statement(self.stmt, self.scope, &mut visitor)
+        visit::selects(self.stmt, self.scope, Mode::SYNTAX, |select, outer| {
+            for (_, from, condition) in from_clause::arms(select) {
+                self.changes += rule(from, condition, outer.schema)?;
+            }
+            Ok(())
+        })
     }
 }
 
 /// A rule that rewrites a FROM clause and its WHERE, and returns the number of its changes.
 type JoinRule = fn(&mut FromClause, &mut Option<Box<Expr>>, &Schema) -> Result<usize>;
-
-struct EachJoin<'a>(JoinRule, &'a mut usize);
-
-impl Visitor for EachJoin<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        for (from, condition) in properties::members(select).filter_map(clauses::from_mut) {
-            *self.1 += (self.0)(from, condition, outer.schema)?;
-        }
-        Ok(())
-    }
-}
 
 /// Returns the statement's tables, and collects them first if no earlier rule has.
 fn tables<'t>(

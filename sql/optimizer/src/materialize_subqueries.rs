@@ -21,7 +21,8 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
-use ferrolite_sql_syntax::ast::{chains, from_clause};
+use ferrolite_sql_syntax::ast::{chains, clauses, from_clause};
+use ferrolite_sql_syntax::edits::build::{derived, filtered, join, number, shown};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     As, CommonTableExpr, Expr, FromClause, JoinedSelectTable, Materialized, Name, OneSelect,
@@ -29,8 +30,6 @@ use turso_parser::ast::{
 };
 
 use super::flatten_subqueries::MAX_TABLES;
-use crate::ast::build::{derived, join, number, select, shown};
-use crate::ast::clauses;
 
 /// Turns subqueries into materialized common table expressions.
 pub(crate) struct Materialize<'s> {
@@ -93,7 +92,7 @@ impl<'s> Materialize<'s> {
         may_end_early: bool,
         made: &mut Vec<CommonTableExpr>,
     ) -> Result {
-        let Some((from, where_clause)) = clauses::from_mut(one) else {
+        let Some((_, from, where_clause)) = from_clause::of_arm(one) else {
             return Ok(());
         };
         if from.joins.is_empty() || properties::has_right(from) {
@@ -280,7 +279,7 @@ fn exists(
     tables: impl IntoIterator<Item = SelectTable>,
     condition: Option<Box<Expr>>,
 ) -> Box<Expr> {
-    let any = shown(*number(1));
+    let any = shown(number(1));
     Box::new(Expr::Exists(Box::new(query(any, tables, condition))))
 }
 
@@ -304,5 +303,5 @@ fn query(
 ) -> Select {
     let tables = tables.into_iter().map(|it| join(properties::CROSS, it));
     let from = properties::joined(tables.collect());
-    properties::alone(select(vec![column], from, condition))
+    properties::alone(filtered(vec![column], from, condition))
 }

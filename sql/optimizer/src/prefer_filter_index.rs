@@ -16,10 +16,10 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::patterns::is_literal_or_parameter;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, Source};
 use ferrolite_sql_syntax::ast::tables::begins_with;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use ferrolite_sql_syntax::ast::{clauses, properties};
 use limbo_core::schema::Index;
 use turso_parser::ast::{
     Expr, GroupBy, OneSelect, Over, ResultColumn, Select, SelectTable, SortedColumn, UnaryOperator,
@@ -27,8 +27,6 @@ use turso_parser::ast::{
 };
 
 use super::access_paths::statistics;
-use crate::ast::clauses::{self, scope_of};
-use crate::ast::visitors::{each_expr, each_expr_pruned};
 use crate::conditions::{all_conjuncts, each_conjunct};
 
 /// Whether the rule may apply to a query.
@@ -62,7 +60,7 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
     else {
         return Ok(());
     };
-    let scope = scope_of(from, outer);
+    let scope = Scope::for_from(Some(from), outer);
     let here = |expr: &Expr| scope.column(expr).filter(|found| found.depth == 0);
     let mut sought = Compared {
         columns: Vec::new(),
@@ -112,17 +110,14 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
         sought.sort_window_afterwards(&mut definition.window);
     }
     for column in properties::shown(columns) {
-        each_expr_pruned(column, &Scope::of(scope.schema), |expr| {
+        visit::exprs(column, &Scope::of(scope.schema), Mode::SYNTAX, |expr, _| {
             if let Expr::FunctionCall { filter_over, .. }
             | Expr::FunctionCallStar { filter_over, .. } = expr
                 && let Some(Over::Window(window)) = filter_over.over_clause.as_deref_mut()
             {
                 sought.sort_window_afterwards(window);
             }
-            match expr {
-                Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => Descend::No,
-                _ => Descend::Yes,
-            }
+            Ok(Descend::unless(contents::is_subquery(expr)))
         })?;
     }
     Ok(())
@@ -132,7 +127,8 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
 fn is_given(value: &Expr, scope: &Scope<'_>) -> Result<bool> {
     let mut is_given = true;
     if !is_literal_or_parameter(value) {
-        each_expr(&mut value.clone(), &Scope::of(scope.schema), |expr| {
+        let empty = Scope::of(scope.schema);
+        visit::all_exprs(&mut value.clone(), &empty, Mode::SYNTAX, |expr, _| {
             is_given &= scope.column(expr).is_none_or(|column| column.depth > 0)
                 && !matches!(expr, Expr::Subquery(_) | Expr::Exists(_));
         })?;

@@ -24,10 +24,11 @@
 
 use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_syntax::ast::aggregates::contents;
+use ferrolite_sql_syntax::ast::clauses::{self, column};
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, nothing};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
 use ferrolite_sql_syntax::ast::{chains, from_clause};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -39,8 +40,6 @@ use super::affinity::{self, Kind, Tables, Values};
 use super::compounds::push_down_limit;
 use super::subquery_to_lateral;
 use super::value_ranges::Ranges;
-use crate::ast::clauses::{self, column};
-use crate::ast::visitors::{each_expr, each_expr_pruned, substitute};
 use crate::conditions::{conjuncts, conjuncts_of};
 use crate::flatten_subqueries::make_inner;
 use crate::search_queries::is_match;
@@ -117,7 +116,7 @@ impl Visitor for PushDown<'_> {
 impl PushDown<'_> {
     /// Returns whether all conditions of the query are now also evaluated inside its subqueries.
     fn one(&mut self, one: &mut OneSelect) -> Result<bool> {
-        let Some((from, where_clause)) = clauses::from_mut(one) else {
+        let Some((_, from, where_clause)) = from_clause::of_arm(one) else {
             return Ok(false);
         };
         if properties::has_right(from) {
@@ -274,7 +273,7 @@ impl PushDown<'_> {
         let scope = Scope::of(self.schema);
         // The distinct columns of the subquery that the condition refers to, and the number of references to them.
         let (mut referred, mut uses) = (Vec::<String>::new(), 0);
-        each_expr(&mut condition.clone(), &scope, |expr| {
+        visit::all_exprs(&mut condition.clone(), &scope, Mode::SYNTAX, |expr, _| {
             if let Some(column) = column_of(called, expr) {
                 uses += 1;
                 if !referred.iter().any(|known| known == column) {
@@ -321,7 +320,7 @@ impl PushDown<'_> {
                 return Ok(None);
             }
             let mut moved = condition.clone();
-            substitute(&mut moved, &scope, |expr| {
+            visit::substitute(&mut moved, &scope, |expr| {
                 let column = column_of(called, expr)?;
                 columns.get(referred.iter().position(|it| it == column)?)
             })?;
@@ -441,13 +440,11 @@ fn column_of<'e>(called: &str, expr: &'e Expr) -> Option<&'e str> {
 fn windows(one: &mut OneSelect, scope: &Scope<'_>) -> Result<Vec<Over>> {
     let mut found = Vec::new();
     properties::each(one, &mut |expr, _| {
-        each_expr_pruned(expr, scope, |expr| {
+        visit::exprs(expr, scope, Mode::SYNTAX, |expr, _| {
             let over = contents::call(expr).and_then(|(.., tail)| tail.over_clause.as_deref());
             found.extend(over.cloned());
-            match expr {
-                Expr::Subquery(_) | Expr::Exists(_) => Descend::No,
-                _ => Descend::Yes,
-            }
+            let is_subquery = matches!(expr, Expr::Subquery(_) | Expr::Exists(_));
+            Ok(Descend::unless(is_subquery))
         })
     })?;
     Ok(found)

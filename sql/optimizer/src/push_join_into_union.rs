@@ -14,10 +14,12 @@
 //! arm, so a condition with a subquery is distributed like a join. Names must be [qualified](super::qualify_names).
 
 use ferrolite_sql_syntax::ast::aggregates::contents;
+use ferrolite_sql_syntax::ast::clauses::{self, column};
 use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::properties::{self, Clause, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
+use ferrolite_sql_syntax::edits::build::{derived, number};
 use ferrolite_sql_syntax::edits::real_columns;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -27,9 +29,6 @@ use turso_parser::ast::{
 
 use super::affinity::Tables;
 use super::push_down_predicates::names;
-use crate::ast::build::{derived, number};
-use crate::ast::clauses::{self, column};
-use crate::ast::visitors::each_expr;
 
 /// The maximum number of arms.
 const MAX_ARMS: usize = 8;
@@ -118,7 +117,7 @@ fn positions(
         tables
             .is_binary(column(columns.get(at)?)?)
             .then(|| SortedColumn {
-                expr: number(at + 1),
+                expr: Box::new(number(at + 1)),
                 ..term.clone()
             })
     });
@@ -152,7 +151,7 @@ fn parts_of(
     properties::each(one, &mut |expr, place| match (place, &*expr) {
         // A plain result column is not compared with anything.
         (Clause::Shown, Expr::Qualified(..)) => Ok(()),
-        _ => each_expr(expr, &scope, |expr| match &*expr {
+        _ => visit::all_exprs(expr, &scope, Mode::SYNTAX, |expr, _| match &*expr {
             Expr::Qualified(table, _) if *table == called => is_alike &= tables.is_binary(expr),
             Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => has_subquery = true,
             _ => {}
@@ -182,14 +181,14 @@ fn parts_of(
     for part in parts.drain(..) {
         let mut whole = one.clone();
         if let Some(table) = table(&mut whole, at) {
-            *table = derived(part, Some(called.clone()));
+            *table = derived(part, Some(As::As(called.clone())));
         }
         // Table names must be unique within a statement.
         let mut renamed = Renamed {
             names: Vec::new(),
             named,
         };
-        if let Some((from, _)) = clauses::from_mut(&mut whole) {
+        if let Some((_, from, _)) = from_clause::of_arm(&mut whole) {
             renamed.add(from);
         }
         properties::each(&mut whole, &mut |expr, _| {
@@ -231,7 +230,7 @@ fn is_union_all(select: &Select) -> bool {
 }
 
 fn table(one: &mut OneSelect, at: usize) -> Option<&mut SelectTable> {
-    let (from, _) = clauses::from_mut(one)?;
+    let (_, from, _) = from_clause::of_arm(one)?;
     properties::tables(from).nth(at).map(|(table, _)| table)
 }
 

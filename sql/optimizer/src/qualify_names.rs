@@ -18,6 +18,7 @@ mod inline_ctes;
 
 use std::collections::HashSet;
 
+use ferrolite_sql_syntax::ast::clauses::column;
 use ferrolite_sql_syntax::ast::naming::{number_duplicates, written};
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::{Bindings, Reference, Scope, Source};
@@ -31,7 +32,6 @@ use turso_parser::ast::{
 };
 
 use super::flatten_subqueries::is_position;
-use crate::ast::clauses::column;
 use inline_ctes::Definition;
 
 /// A scope of the names as they were written. Each of its tables has a [new name](Source::new_name).

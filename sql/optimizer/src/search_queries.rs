@@ -24,7 +24,7 @@ use ferrolite_sql_functions as functions;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_runtime::virtual_tables::{self, request};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
 use ferrolite_sql_syntax::ast::{from_clause, properties};
 use ferrolite_sql_syntax::expansion::Measured;
 use turso_parser::ast::{
@@ -34,8 +34,6 @@ use turso_parser::ast::{
 
 use super::qualify_names;
 use super::subqueries::subqueries_of_changes;
-use crate::ast::clauses::scope_of;
-use crate::ast::visitors::each_query;
 use join::Join;
 
 /// Returns whether a table in FROM is a full-text or spatial table.
@@ -88,7 +86,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
 /// Returns whether a join of a virtual table has USING or NATURAL.
 fn merges_columns(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
     let mut found = false;
-    each_query(stmt, scope, |select| {
+    visit::selects_done(stmt, scope, Mode::SYNTAX, |select, _| {
         for from in from_clause::froms(select) {
             found |= properties::all_parts(from, None).is_none() && has_searched(from, scope);
         }
@@ -142,12 +140,7 @@ impl Visitor for Planner {
 }
 
 fn plan_select(one: &mut OneSelect, order_by: &mut Vec<SortedColumn>, outer: &Scope<'_>) -> Result {
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        ..
-    } = one
-    else {
+    let Some((columns, from, _)) = from_clause::of_arm(one) else {
         return Ok(());
     };
     if !has_searched(from, outer) {
@@ -155,7 +148,7 @@ fn plan_select(one: &mut OneSelect, order_by: &mut Vec<SortedColumn>, outer: &Sc
     }
     normalize::remove_parentheses(from);
     let written = columns.clone();
-    let mut scope = scope_of(from, outer);
+    let mut scope = Scope::for_from(Some(from), outer);
     scope.add_aliases(&written);
     let mut join = Join::new(from, &scope);
     let expanded = expand_stars(&written, &scope);
@@ -206,8 +199,7 @@ fn plan_update(update: &mut Update, outer: &Scope<'_>) -> Result {
         return Ok(());
     }
     normalize::remove_parentheses(from);
-    let mut scope = Scope::within(outer);
-    update.with.iter().for_each(|with| scope.define(with));
+    let mut scope = Scope::for_with(update.with.as_ref(), outer);
     scope.add_from(from);
     scope.add_target(&update.tbl_name);
     let mut join = Join::new(from, &scope);

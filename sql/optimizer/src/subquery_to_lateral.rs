@@ -22,16 +22,15 @@
 //! Names must be [qualified](super::qualify_names).
 
 use ferrolite_sql_runtime::rule::{self, Rule, RuleKind, Snapshot, Stage};
-use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::{clauses, from_clause};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     CompoundOperator, Expr, FromClause, JoinConstraint, Operator, Select, SelectTable,
 };
 
 use super::push_down_predicates::PushDown;
-use crate::ast::clauses;
 use crate::conditions::{conjuncts, own_side};
 
 /// Runs within predicate pushdown and join ordering, for each subquery and condition that they select.
@@ -247,7 +246,7 @@ fn finds(push: &PushDown<'_>, query: &mut Select, called: &str, condition: &Expr
         return Ok(false);
     };
     for (part, condition) in properties::members(query).zip(&moved) {
-        let Some((from, _)) = clauses::from_mut(part) else {
+        let Some((_, from, _)) = from_clause::of_arm(part) else {
             return Ok(false);
         };
         if properties::has_right(from) {

@@ -25,12 +25,12 @@ use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::instructions;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use ferrolite_sql_syntax::ast::aggregates::contents;
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::scope::aliased_in;
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{Expr, Literal, ResultColumn};
 
 use super::index_order::partial_sort::Exit;
-use crate::ast::clauses;
 use emit::Emitter;
 use flow::Flow;
 use sort::Sort;

@@ -8,7 +8,7 @@
 //! The engine stores the rowid there, although it never reads it. Each record then grows, and each full page is split.
 //! The register keeps the rowid for the rest of the program. A program without a loop is not worth the edit.
 
-use ferrolite_sql_bytecode::instructions::{copy, copy_at, numbered, table_of};
+use ferrolite_sql_bytecode::instructions::{copy, copy_at, numbered, set_null, table_of};
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::{append, goto, replace};
 use ferrolite_sql_bytecode::{InsertFlags, Insn, PreparedProgram};
@@ -34,10 +34,7 @@ pub fn edit(program: &mut PreparedProgram) -> Result {
         return Ok(());
     };
     let make = replace(program, record.address, goto(programs::len(program)))?;
-    let clear = Insn::Null {
-        dest: record.alias,
-        dest_end: None,
-    };
+    let clear = set_null(record.alias);
     let restore = copy(record.rowid, record.alias, 1);
     append(program, [clear, make, restore, goto(record.address + 1)]);
     Ok(())

@@ -26,11 +26,12 @@ use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::scope::{self, Scope};
 use ferrolite_sql_syntax::ast::tables::{MARK, has_rowid};
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema, Table};
 use limbo_core::{WalkControl, walk_expr_mut};
 use turso_parser::ast::{
     CreateTableBody, Expr, Indexed, InsertBody, Name, OneSelect, ResultColumn, Select, SelectTable,
-    SortOrder, SortedColumn, Stmt, Update,
+    SortOrder, Stmt, Update,
 };
 
 use super::create_table_text::{Edits, Part, TableText, Word};
@@ -336,11 +337,8 @@ fn order_query(select: &mut Select, schema: &Schema) {
         if own.is_some_and(|own| own.collation() != key.collation) {
             expr = Expr::Collate(Box::new(expr), Name::exact(key.collation.name()));
         }
-        SortedColumn {
-            expr: Box::new(expr),
-            order: Some(key.order).filter(|order| *order == SortOrder::Desc),
-            nulls: None,
-        }
+        let order = Some(key.order).filter(|order| *order == SortOrder::Desc);
+        build::sorted(expr, order)
     };
     select.order_by = primary_key_columns(&table)
         .into_iter()

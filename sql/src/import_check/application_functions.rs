@@ -10,9 +10,8 @@ use ferrolite_sql_functions::library;
 use ferrolite_sql_runtime::context::functions;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, refuse};
 use ferrolite_sql_syntax::parser::definition;
-use limbo_core::LimboError;
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, Expr, Stmt};
 
 use super::{Unsupported, plain, unsupported};
@@ -25,7 +24,8 @@ pub(super) fn find_dependent(entries: &[SchemaEntry]) -> Option<Unsupported> {
     stored.find_map(|entry| {
         let mut stmt = definition(entry.sql.as_deref()?)?;
         remove_defaults(&mut stmt);
-        let error = visit::statement(&mut stmt, &Scope::of(&EMPTY_SCHEMA), &mut Calls).err()?;
+        let scope = Scope::of(&EMPTY_SCHEMA);
+        let error = visit::exprs(&mut stmt, &scope, Mode::SYNTAX, check_call).err()?;
         Some(unsupported(entry, plain(error)))
     })
 }
@@ -45,20 +45,14 @@ fn remove_defaults(stmt: &mut Stmt) {
     }
 }
 
-struct Calls;
-
-impl Visitor for Calls {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        match contents::call(expr) {
-            Some((name, ..)) if functions::find(name).is_some() || library::exists(name) => {
-                Err(LimboError::ParseError(format!(
-                    "application-defined functions, such as {name}(), are prohibited in CHECK constraints, generated \
-                     columns and indexes"
-                )))
-            }
-            _ => Ok(Descend::Yes),
+fn check_call(expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+    match contents::call(expr) {
+        Some((name, ..)) if functions::find(name).is_some() || library::exists(name) => {
+            refuse(format!(
+                "application-defined functions, such as {name}(), are prohibited in CHECK constraints, generated \
+                 columns and indexes"
+            ))
         }
+        _ => Ok(Descend::Yes),
     }
 }

@@ -19,8 +19,7 @@ pub(crate) fn check(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     if scope.table(tbl_name).is_none() {
         return Ok(());
     }
-    let mut row = Scope::within(scope);
-    row.add_target(tbl_name);
+    let row = Scope::for_target(tbl_name, scope);
     for target in upserts::targets(stmt) {
         let terms = target.targets.iter_mut().map(|term| &mut term.expr);
         for expr in terms.chain(&mut target.where_clause) {

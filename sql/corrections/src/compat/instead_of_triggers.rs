@@ -25,7 +25,7 @@ use ferrolite_sql_runtime::context::{SessionContext, temporary};
 use ferrolite_sql_syntax::ast::properties::{self, bracketed};
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::triggers::as_statement;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_text::literal;
 use limbo_core::LimboError;
@@ -255,15 +255,17 @@ pub fn convert(
     for row in ["old", "new"] {
         scope.add_derived(row, columns.iter().map(|it| it.name.clone()));
     }
-    let mut rows = MapOldAndNew { event, columns };
+    let rows = |expr: &mut Expr, scope: &Scope<'_>| Ok(map_row(expr, scope, event, columns));
     let commands = std::mem::take(&mut converted.commands).into_iter();
     let commands = commands.map(|command| {
-        let converted = as_statement(command, |stmt| visit::statement(stmt, &scope, &mut rows));
+        let converted = as_statement(command, |stmt| {
+            visit::exprs(stmt, &scope, Mode::NAMES, rows)
+        });
         converted.ok_or_else(|| LimboError::ParseError(format!("trigger {}", trigger.name)))
     });
     converted.commands = commands.collect::<Result<_>>()?;
     if let Some(when) = &mut converted.when_clause {
-        visit::expr(when, &scope, &mut rows)?;
+        visit::exprs(when, &scope, Mode::NAMES, rows)?;
     }
     if let TriggerEvent::UpdateOf(names) = &trigger.event {
         let positions = names
@@ -286,12 +288,6 @@ pub fn convert(
     Ok(converted)
 }
 
-/// Replaces the columns of OLD and NEW with those of the stand-in table.
-struct MapOldAndNew<'a> {
-    event: Event,
-    columns: &'a [ViewColumn],
-}
-
 /// Returns a value with an integer converted to REAL. In an INSERT, SQLite applies no other affinity.
 fn as_real(value: Expr) -> Expr {
     let integer = Expr::Literal(Literal::String("'integer'".to_owned()));
@@ -303,34 +299,33 @@ fn as_real(value: Expr) -> Expr {
     }
 }
 
-impl Visitor for MapOldAndNew<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        let Expr::Qualified(row, column) = expr else {
-            return Ok(Descend::Yes);
-        };
-        let is = |name: &str| row.as_str().eq_ignore_ascii_case(name);
-        let short = match (is("old"), is("new")) {
-            (true, _) => "o",
-            (_, true) => "n",
-            _ => return Ok(Descend::Yes),
-        };
-        if let Some(found) = scope.find(Some(row.as_str()), column.as_str()) {
-            if found.source.table().is_none()
-                && let Some(nth) = found.column
-            {
-                let value = build::qualified("new", &format!("{short}{nth}"));
-                let affinity = self.columns.get(nth).and_then(|it| it.affinity);
-                *expr = match (self.event, affinity) {
-                    (Event::Insert, Some(Affinity::Real)) => as_real(value),
-                    _ => value,
-                };
-                return Ok(Descend::No);
-            }
-        } else if is_rowid(column.as_str()) {
-            *expr = Expr::Literal(Literal::Null);
+/// Replaces a column of OLD or NEW with that of the stand-in table.
+fn map_row(expr: &mut Expr, scope: &Scope<'_>, event: Event, columns: &[ViewColumn]) -> Descend {
+    let Expr::Qualified(row, column) = expr else {
+        return Descend::Yes;
+    };
+    let is = |name: &str| row.as_str().eq_ignore_ascii_case(name);
+    let short = match (is("old"), is("new")) {
+        (true, _) => "o",
+        (_, true) => "n",
+        _ => return Descend::Yes,
+    };
+    if let Some(found) = scope.find(Some(row.as_str()), column.as_str()) {
+        if found.source.table().is_none()
+            && let Some(nth) = found.column
+        {
+            let value = build::qualified("new", &format!("{short}{nth}"));
+            let affinity = columns.get(nth).and_then(|it| it.affinity);
+            *expr = match (event, affinity) {
+                (Event::Insert, Some(Affinity::Real)) => as_real(value),
+                _ => value,
+            };
+            return Descend::No;
         }
-        Ok(Descend::Yes)
+    } else if is_rowid(column.as_str()) {
+        *expr = Expr::Literal(Literal::Null);
     }
+    Descend::Yes
 }
 
 /// Whether a trigger is the one that discards the rows of a stand-in table.

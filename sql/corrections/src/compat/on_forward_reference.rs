@@ -65,8 +65,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         ..
     }) = stmt
     {
-        let mut target = Scope::within(scope);
-        target.add_target(tbl_name);
+        let target = Scope::for_target(tbl_name, scope);
         move_conditions(from, where_clause, &target)?;
     }
     visit::selects(stmt, scope, Mode::NAMES, |select, outer| {

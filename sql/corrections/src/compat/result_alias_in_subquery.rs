@@ -112,18 +112,34 @@ fn number_group_terms(one: &mut OneSelect, outer: &Scope<'_>) {
 /// meaning there. Returns whether it did. Fails if the engine would read an outer column instead.
 fn put(expr: &mut Expr, named: &Expr, around: &Scope<'_>, to: &Scope<'_>) -> Result<bool> {
     let mut named = named.clone();
-    let mut moved = MovedExpr {
-        around,
-        to,
-        has_aggregate: false,
-        keeps_columns: true,
-    };
-    visit::expr(&mut named, around, &mut moved)?;
+    // Qualify its columns. A window function counts as an aggregate.
+    let (mut has_aggregate, mut keeps_columns) = (false, true);
+    visit::exprs(&mut named, around, Mode::NAMES, |expr, scope| {
+        has_aggregate |= is_aggregate(expr) || is_window(expr);
+        let Some(found) = scope.column(expr) else {
+            return Ok(Descend::Yes);
+        };
+        // Its own subqueries may have tables of their own.
+        if around.has(found.source) {
+            let (table, column) = (found.source.name.as_str(), found.name());
+            let is_same = |table| {
+                let there = to.find(table, column);
+                there.is_some_and(|there| std::ptr::eq(there.source, found.source))
+            };
+            // A subquery without an alias cannot qualify its columns.
+            if table.is_empty() && is_same(None) && !to.means_alias(column) {
+                return Ok(Descend::No);
+            }
+            keeps_columns &= is_same(Some(table));
+            *expr = build::qualified(table, column);
+        }
+        Ok(Descend::No)
+    })?;
     // The rules for grouped queries resolve such an alias.
-    if moved.has_aggregate {
+    if has_aggregate {
         return Ok(false);
     }
-    if moved.keeps_columns {
+    if keeps_columns {
         *expr = in_place(named);
     } else if to.column(expr).is_some() {
         return refuse(format!(
@@ -131,7 +147,7 @@ fn put(expr: &mut Expr, named: &Expr, around: &Scope<'_>, to: &Scope<'_>) -> Res
              rename the alias"
         ));
     }
-    Ok(moved.keeps_columns)
+    Ok(keeps_columns)
 }
 
 /// Parenthesizes the replacement of a name if necessary.
@@ -157,37 +173,4 @@ fn inline_own_aliases(condition: &mut Expr, own: &Scope<'_>) -> Result {
         }
         Ok(Descend::Yes)
     })
-}
-
-/// Qualifies an expression that moves into a subquery.
-struct MovedExpr<'s> {
-    around: &'s Scope<'s>,
-    to: &'s Scope<'s>,
-    /// It has an aggregate or a window function.
-    has_aggregate: bool,
-    keeps_columns: bool,
-}
-
-impl Visitor for MovedExpr<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        self.has_aggregate |= is_aggregate(expr) || is_window(expr);
-        let Some(found) = scope.column(expr) else {
-            return Ok(Descend::Yes);
-        };
-        // Its own subqueries may have tables of their own.
-        if self.around.has(found.source) {
-            let (table, column) = (found.source.name.as_str(), found.name());
-            let is_same = |table| {
-                let there = self.to.find(table, column);
-                there.is_some_and(|there| std::ptr::eq(there.source, found.source))
-            };
-            // A subquery without an alias cannot qualify its columns.
-            if table.is_empty() && is_same(None) && !self.to.means_alias(column) {
-                return Ok(Descend::No);
-            }
-            self.keeps_columns &= is_same(Some(table));
-            *expr = build::qualified(table, column);
-        }
-        Ok(Descend::No)
-    }
 }

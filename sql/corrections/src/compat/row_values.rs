@@ -29,7 +29,7 @@ use ferrolite_sql_syntax::edits::build::{self, column};
 use limbo_core::LimboError;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    CommonTableExpr, Expr, JoinOperator, JoinType, Limit, Materialized, Name, OneSelect, Operator,
+    CommonTableExpr, Expr, JoinOperator, JoinType, Materialized, Name, OneSelect, Operator,
     QualifiedName, ResultColumn, Select, SelectTable, Set, Stmt, UnaryOperator, With,
 };
 
@@ -109,10 +109,9 @@ impl RowValues<'_> {
     fn first_row(&mut self, mut query: Select, width: usize) -> (Option<With>, SelectTable) {
         // VALUES takes no LIMIT.
         if members(&mut query).all(|member| matches!(member, OneSelect::Select { .. })) {
-            query.limit.get_or_insert_with(|| Limit {
-                expr: Box::new(build::number(1)),
-                offset: None,
-            });
+            query
+                .limit
+                .get_or_insert_with(|| build::limit(build::number(1)));
         }
         self.tables += 1;
         let name = Name::exact(format!("ferrolite_row_{}", self.tables));

@@ -17,7 +17,7 @@ use ferrolite_sql_syntax::ast::patterns::is_one_of;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use ferrolite_sql_syntax::ast::{description, properties};
+use ferrolite_sql_syntax::ast::{clauses, description, properties};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     As, CompoundOperator, CompoundSelect, Expr, FromClause, Name, OneSelect, ResultColumn, Select,
@@ -169,10 +169,7 @@ pub(crate) fn name_view_columns(query: &mut Select, schema: &Schema) -> Result {
 
 /// Returns the result columns of a query that have no alias, each with its implicit name.
 fn unaliased(query: &mut Select) -> impl Iterator<Item = (&mut Expr, &mut Option<As>)> {
-    let columns = match &mut query.body.select {
-        OneSelect::Select { columns, .. } => columns.as_mut_slice(),
-        OneSelect::Values(_) => &mut [],
-    };
+    let columns = clauses::columns_mut(&mut query.body.select);
     columns.iter_mut().filter_map(|column| match column {
         ResultColumn::Expr(expr, alias) if !alias.as_ref().is_some_and(As::is_explicit) => {
             Some((&mut **expr, alias))

@@ -8,7 +8,7 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor, refuse};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, refuse};
 use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::{Schema, Trigger, View};
 use turso_parser::ast::{
@@ -169,15 +169,12 @@ impl Target {
             &self.view.name,
             self.columns.iter().map(|it| it.name.clone()),
         );
-        let mut mapper = MapReturning {
-            view: &scope,
-            // A stand-in table has the root page of the schema table, and the engine accepts only that table's name for it.
-            table: Name::exact(match self.database {
-                "main" => "sqlite_schema".to_owned(),
-                _ => "sqlite_temp_schema".to_owned(),
-            }),
-            row: if event == Event::Delete { "o" } else { "n" },
+        // A stand-in table has the root page of the schema table, and the engine accepts only that table's name for it.
+        let table = match self.database {
+            "main" => "sqlite_schema",
+            _ => "sqlite_temp_schema",
         };
+        let row = if event == Event::Delete { "o" } else { "n" };
         let expanded = returning.drain(..).flat_map(|column| match column {
             ResultColumn::Star => scope.starred(None),
             other => vec![other],
@@ -192,23 +189,15 @@ impl Target {
             {
                 *alias = Some(As::As(Name::exact(found.name().to_owned())));
             }
-            visit::expr(expr, &scope, &mut mapper)?;
+            map_returning(expr, &scope, table, row)?;
         }
         Ok(())
     }
 }
 
-/// Replaces the columns of a view with those of its stand-in table.
-struct MapReturning<'a> {
-    /// The scope whose only table is the view.
-    view: &'a Scope<'a>,
-    table: Name,
-    /// The prefix of the stand-in table's columns.
-    row: &'static str,
-}
-
-impl Visitor for MapReturning<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+/// Replaces the columns of a view, the only table of `view`, with those of its stand-in table, whose prefix is `row`.
+fn map_returning(expr: &mut Expr, view: &Scope<'_>, table: &str, row: &str) -> Result {
+    visit::exprs(expr, view, Mode::NAMES, |expr, scope| {
         if let Expr::Id(name) | Expr::Name(name) = expr {
             let name = name.as_str();
             if scope.is_alias(name) {
@@ -219,14 +208,13 @@ impl Visitor for MapReturning<'_> {
                 return refuse(format!("no such column: {name}"));
             }
         }
-        let found = scope.column(expr).filter(|it| self.view.has(it.source));
+        let found = scope.column(expr).filter(|it| view.has(it.source));
         if let Some(nth) = found.and_then(|it| it.column) {
-            let column = Name::exact(format!("{}{nth}", self.row));
-            *expr = Expr::Qualified(self.table.clone(), column);
+            *expr = build::qualified(table, &format!("{row}{nth}"));
             return Ok(Descend::No);
         }
         Ok(Descend::Yes)
-    }
+    })
 }
 
 fn no_trigger<T>(view: &View) -> Result<T> {

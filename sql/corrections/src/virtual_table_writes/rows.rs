@@ -15,7 +15,9 @@
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::assembler::assemble;
-use ferrolite_sql_bytecode::instructions::{add_cursor, at_mut, copy, integer, numbered, table_of};
+use ferrolite_sql_bytecode::instructions::{
+    add_cursor, at_mut, copy, integer, numbered, read_column, table_of,
+};
 use ferrolite_sql_bytecode::programs::{self, allocate, at, goto, target};
 use ferrolite_sql_bytecode::queue::Queue;
 use ferrolite_sql_bytecode::recognition::Recognition;
@@ -194,12 +196,7 @@ impl Site {
             queue.pop(code, pop, target(body), done);
             code.divert(body);
             for column in 1..=count {
-                code.push(Insn::Column {
-                    cursor_id,
-                    column,
-                    dest: sequence + column,
-                    default: None,
-                });
+                code.push(read_column(cursor_id, column, sequence + column));
             }
             write.iter().for_each(|it| code.push(it.clone()));
             code.goto(target(pop));

@@ -18,14 +18,14 @@ use ferrolite_sql_runtime::context::attached::{Ids, SEPARATOR, has_relation};
 use ferrolite_sql_runtime::context::temporary::{self};
 use ferrolite_sql_runtime::engine::packed;
 use ferrolite_sql_runtime::virtual_tables::{self, request};
+use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{Schema, Table};
 use turso_parser::ast::{
-    As, Expr, FromClause, Literal, Name, OneSelect, QualifiedName, ResultColumn, Select,
-    SelectTable, Stmt, Update,
+    As, Expr, FromClause, Literal, Name, QualifiedName, ResultColumn, Select, SelectTable, Stmt,
+    Update,
 };
 
 use super::{Catalog, target};
@@ -158,10 +158,7 @@ impl<F: FnMut(&mut SelectTable, bool) -> Result> Visitor for Terms<F> {
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &select.with {
-            scope.declare(with);
-        }
+        let scope = Scope::for_cte_names(select, outer);
         from_clause::froms(select).try_for_each(|from| self.each(from, &scope))
     }
 }
@@ -240,16 +237,18 @@ pub(super) fn flatten(
         Ok(())
     })?;
     let scope = Scope::of(overlay);
-    let mut qualifiers = Qualifiers {
-        catalog,
-        exposed: &exposed,
-        is_view: within.is_some(),
-    };
     if exposed.values().any(|databases| databases.len() > 1) {
-        visit::statement(stmt, &scope, &mut Stars(&exposed))?;
-        visit::statement(stmt, &scope, &mut SharedNames(&exposed))?;
+        visit::selects(stmt, &scope, Mode::SYNTAX, |select, _| {
+            expand_stars(select, &exposed);
+            Ok(())
+        })?;
+        visit::exprs(stmt, &scope, Mode::NAMES, |expr, scope| {
+            resolve_shared(expr, scope, &exposed)
+        })?;
     }
-    visit::statement(stmt, &scope, &mut qualifiers)
+    visit::exprs(stmt, &scope, Mode::SYNTAX, |expr, _| {
+        remove_database(expr, catalog, &exposed, within.is_some())
+    })
 }
 
 /// If several databases share a name in the statement, returns the aliases that their tables have now.
@@ -263,102 +262,78 @@ fn shared(exposed: &Exposed, name: &Name) -> Option<Vec<Name>> {
 }
 
 /// Expands `t.*` to each table of its query that was named `t`.
-struct Stars<'a>(&'a Exposed);
-
-impl Visitor for Stars<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for member in properties::members(select) {
-            let OneSelect::Select {
-                columns,
-                from: Some(from),
-                ..
-            } = member
-            else {
-                continue;
-            };
-            for column in std::mem::take(columns) {
-                let count = columns.len();
-                if let ResultColumn::TableStar(name) = &column
-                    && let Some(aliases) = shared(self.0, name)
-                {
-                    let mut aliases: BTreeSet<_> = aliases.iter().map(lowercase).collect();
-                    from_clause::tables(from, &mut |table| {
-                        let name = Term::of(table).exposed;
-                        let name = name.filter(|it| aliases.remove(&lowercase(it)));
-                        columns.extend(name.map(ResultColumn::TableStar));
-                    });
-                }
-                if columns.len() == count {
-                    columns.push(column);
-                }
+fn expand_stars(select: &mut Select, exposed: &Exposed) {
+    for (columns, from, _) in from_clause::arms(select) {
+        for column in std::mem::take(columns) {
+            let count = columns.len();
+            if let ResultColumn::TableStar(name) = &column
+                && let Some(aliases) = shared(exposed, name)
+            {
+                let mut aliases: BTreeSet<_> = aliases.iter().map(lowercase).collect();
+                from_clause::tables(from, &mut |table| {
+                    let name = Term::of(table).exposed;
+                    let name = name.filter(|it| aliases.remove(&lowercase(it)));
+                    columns.extend(name.map(ResultColumn::TableStar));
+                });
+            }
+            if columns.len() == count {
+                columns.push(column);
             }
         }
-        Ok(())
     }
 }
 
 /// Resolves `t.a` to the nearest table that was named `t` and has such a column.
-struct SharedNames<'a>(&'a Exposed);
-
-impl Visitor for SharedNames<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        let Expr::Qualified(table, column) = expr else {
-            return Ok(Descend::Yes);
-        };
-        let column = column.as_str();
-        let aliases = shared(self.0, table).unwrap_or_default().into_iter();
-        let matches = aliases.filter_map(|alias| {
-            let found = scope.find(Some(alias.as_str()), column)?;
-            let mut merged = found.source.merged.iter();
-            let is_merged = merged.any(|it| it.eq_ignore_ascii_case(column));
-            Some(((found.depth, is_merged), alias))
-        });
-        let mut matches: Vec<_> = matches.collect();
-        matches.sort_by_key(|(distance, _)| *distance);
-        match matches.as_slice() {
-            [(first, _), (second, _), ..] if first == second => {
-                let table = table.as_str();
-                return refuse(format!("ambiguous column name: {table}.{column}"));
-            }
-            [(_, alias), ..] => table.clone_from(alias),
-            [] => {}
+fn resolve_shared(expr: &mut Expr, scope: &Scope<'_>, exposed: &Exposed) -> Result<Descend> {
+    let Expr::Qualified(table, column) = expr else {
+        return Ok(Descend::Yes);
+    };
+    let column = column.as_str();
+    let aliases = shared(exposed, table).unwrap_or_default().into_iter();
+    let matches = aliases.filter_map(|alias| {
+        let found = scope.find(Some(alias.as_str()), column)?;
+        let mut merged = found.source.merged.iter();
+        let is_merged = merged.any(|it| it.eq_ignore_ascii_case(column));
+        Some(((found.depth, is_merged), alias))
+    });
+    let mut matches: Vec<_> = matches.collect();
+    matches.sort_by_key(|(distance, _)| *distance);
+    match matches.as_slice() {
+        [(first, _), (second, _), ..] if first == second => {
+            let table = table.as_str();
+            return refuse(format!("ambiguous column name: {table}.{column}"));
         }
-        Ok(Descend::No)
+        [(_, alias), ..] => table.clone_from(alias),
+        [] => {}
     }
+    Ok(Descend::No)
 }
 
 /// Removes the database from `aux.t.a`.
-struct Qualifiers<'a> {
-    catalog: &'a Catalog<'a>,
-    exposed: &'a Exposed,
+fn remove_database(
+    expr: &mut Expr,
+    catalog: &Catalog<'_>,
+    exposed: &Exposed,
     is_view: bool,
-}
-
-impl Visitor for Qualifiers<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        let Expr::DoublyQualified(written, table, column) = expr else {
-            return Ok(Descend::Yes);
-        };
-        let database = Some(lowercase(written)).filter(|it| !self.catalog.is_home(it));
-        let databases = self.exposed.get(&lowercase(table));
-        let table = match (databases.filter(|it| it.contains(&database)), &database) {
-            _ if self.is_view => table.clone(),
-            (None, _) => {
-                let name = [written, table, column].map(|it| it.as_str().to_owned());
-                return refuse(format!("no such column: {}", name.join(".")));
-            }
-            // The engine distinguishes `main` from `temp`.
-            (_, None) if self.catalog.home.is_none() => return Ok(Descend::No),
-            (Some(all), Some(database)) if all.len() > 1 => distinct_alias(database, table),
-            _ => table.clone(),
-        };
-        *expr = Expr::Qualified(table, column.clone());
-        Ok(Descend::No)
-    }
+) -> Result<Descend> {
+    let Expr::DoublyQualified(written, table, column) = expr else {
+        return Ok(Descend::Yes);
+    };
+    let database = Some(lowercase(written)).filter(|it| !catalog.is_home(it));
+    let databases = exposed.get(&lowercase(table));
+    let table = match (databases.filter(|it| it.contains(&database)), &database) {
+        _ if is_view => table.clone(),
+        (None, _) => {
+            let name = [written, table, column].map(|it| it.as_str().to_owned());
+            return refuse(format!("no such column: {}", name.join(".")));
+        }
+        // The engine distinguishes `main` from `temp`.
+        (_, None) if catalog.home.is_none() => return Ok(Descend::No),
+        (Some(all), Some(database)) if all.len() > 1 => distinct_alias(database, table),
+        _ => table.clone(),
+    };
+    *expr = Expr::Qualified(table, column.clone());
+    Ok(Descend::No)
 }
 
 /// Qualifies each table with its database, and adds the attached ones to `used`.

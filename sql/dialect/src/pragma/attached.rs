@@ -8,9 +8,10 @@ use ferrolite_sql_runtime::context::attached::{Attachment, has_index, has_relati
 use ferrolite_sql_runtime::context::{self, Result, SessionContext};
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_syntax::ast::visit::refuse;
 use ferrolite_sql_syntax::expansion;
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, LimboError, TEMP_DB_ID, Value};
+use limbo_core::{Connection, TEMP_DB_ID, Value};
 use turso_parser::ast::{Name, QualifiedName};
 
 use super::schema_functions::{Arguments, Rows, run_pragma};
@@ -105,9 +106,9 @@ fn rows_of(
         if matches!(function, "foreign_key_check" | super::dbstat::NAME)
             || integrity_check::is_check(function)
         {
-            return Err(LimboError::ParseError(format!(
+            return refuse(format!(
                 "PRAGMA {function} on a private attached database is not supported in a transaction"
-            )));
+            ));
         }
         if attachment.is_changed {
             let about = requested.about.as_deref().unwrap_or_default();

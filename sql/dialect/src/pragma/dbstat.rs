@@ -6,6 +6,7 @@ use ferrolite_pager::format::{RawHeader, TreePage};
 use ferrolite_sql_bytecode::pagers::pager_of;
 use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::{budget, transaction};
+use ferrolite_sql_syntax::ast::visit::refuse;
 use limbo_core::{Connection, LimboError, MAIN_DB_ID, Pager, TEMP_DB_ID, Value};
 
 use super::schema_functions::{Arguments, Rows};
@@ -77,7 +78,7 @@ impl Scan {
         let id = match schema.as_str() {
             "main" => MAIN_DB_ID,
             "temp" => TEMP_DB_ID,
-            _ => return Err(LimboError::ParseError(format!("no such schema: {schema}"))),
+            _ => return refuse(format!("no such schema: {schema}")),
         };
         let mut trees = vec![("sqlite_schema".to_owned(), 1)];
         let sql = format!("SELECT name, rootpage FROM {schema}.sqlite_schema WHERE rootpage > 0");

@@ -2,7 +2,7 @@
 //!
 //! The engine returns NULL for both. The arguments are therefore saved when the scan begins, and read from there.
 
-use ferrolite_sql_bytecode::instructions::{copy, numbered};
+use ferrolite_sql_bytecode::instructions::{copy, if_null, numbered};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, programs};
 
@@ -34,10 +34,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
                 column: TYPE,
                 dest,
             },
-            Insn::IsNull {
-                reg: dest,
-                target_pc: programs::target(address + 1),
-            },
+            if_null(dest, programs::target(address + 1)),
             copy(saved, dest, 1),
             programs::goto(address + 1),
         ];

@@ -15,16 +15,14 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::patterns::{self, is_literal_or_parameter};
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
+use ferrolite_sql_syntax::ast::{clauses, properties};
 use limbo_core::schema::{Index, IndexColumn, Schema, Table};
 use turso_parser::ast::{Expr, Operator, QualifiedName, Select, Stmt};
 
 use super::{first_sorted, is_flag, statistics};
-use crate::ast::clauses;
-use crate::ast::visitors::each_expr;
 use crate::conditions::{conjuncts, conjuncts_of, each_filter};
 
 /// SQLite's estimate for the width of a text or blob, in units of a number.
@@ -99,7 +97,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         }
         let mut names = sorted.0.clone();
         for term in terms.iter_mut() {
-            each_expr(term, scope, |it| names.add(it))?;
+            visit::all_exprs(term, scope, Mode::SYNTAX, |it, _| names.add(it))?;
         }
         let searches: Vec<_> = terms
             .iter()
@@ -175,7 +173,7 @@ impl Visitor for SortKeys {
         if patterns::extreme(expr).is_none() {
             return Ok(Descend::Yes);
         }
-        each_expr(expr, scope, |it| self.0.add(it)).map(|()| Descend::No)
+        visit::all_exprs(expr, scope, Mode::SYNTAX, |it, _| self.0.add(it)).map(|()| Descend::No)
     }
 
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {

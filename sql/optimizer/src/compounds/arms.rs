@@ -3,11 +3,13 @@
 //! UNION, INTERSECT and EXCEPT return their rows sorted by all columns, so these follow the terms of ORDER BY as further
 //! keys. Names must be [qualified](crate::qualify_names).
 
+use ferrolite_sql_syntax::ast::clauses::{self, column};
 use ferrolite_sql_syntax::ast::equivalence::may_repeat_group_term;
 use ferrolite_sql_syntax::ast::patterns::is_literal_or_parameter;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::{from_clause, row_values};
+use ferrolite_sql_syntax::edits::build::limit;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     CompoundOperator, Distinctness, Expr, Name, OneSelect, Select, SelectTable,
@@ -17,8 +19,6 @@ use super::columns::{self, Key};
 use super::merge_compound;
 use super::nesting::{self, unlimited};
 use crate::affinity::Tables;
-use crate::ast::build::limit;
-use crate::ast::clauses::{self, column};
 
 /// A row passes through up to one merge for each arm.
 const MAX_MERGED_ARMS: usize = 16;

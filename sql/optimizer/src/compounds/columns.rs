@@ -1,14 +1,13 @@
 //! The result columns of a compound query: their names and collations, and the sort keys that refer to them.
 
 use ferrolite_sql_syntax::ast::aggregates::contents;
-use ferrolite_sql_syntax::ast::{properties, row_values, scope};
+use ferrolite_sql_syntax::ast::{clauses, properties, row_values, scope};
+use ferrolite_sql_syntax::edits::build::number;
 use turso_parser::ast::{
     Expr, Name, NullsOrder, OneSelect, ResultColumn, Select, SortOrder, SortedColumn, UnaryOperator,
 };
 
 use crate::affinity::Tables;
-use crate::ast::build::number;
-use crate::ast::clauses;
 
 /// A term of ORDER BY.
 #[derive(Clone)]
@@ -46,7 +45,7 @@ impl Key {
 
     /// Returns a term that refers to the column by its position.
     pub(super) fn term(&self) -> SortedColumn {
-        let position = number(self.column + 1);
+        let position = Box::new(number(self.column + 1));
         SortedColumn {
             expr: match &self.collation {
                 Some(name) => Box::new(Expr::Collate(position, name.clone())),

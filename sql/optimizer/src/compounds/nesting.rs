@@ -1,13 +1,11 @@
 //! Moves an arm of a compound query into a subquery, without changing the types of its columns.
 
 use ferrolite_sql_syntax::ast::patterns::is_literal_or_parameter;
-use ferrolite_sql_syntax::ast::{properties, row_values};
+use ferrolite_sql_syntax::ast::{clauses, properties, row_values};
+use ferrolite_sql_syntax::edits::build::{from_subquery, number};
 use turso_parser::ast::{
     As, Expr, Literal, Name, OneSelect, Operator, ResultColumn, Select, UnaryOperator,
 };
-
-use crate::ast::build::{number, subquery};
-use crate::ast::clauses;
 
 /// Builds the arm at position `nth`, which returns the rows of `query` with these column names.
 pub(super) fn nest(mut query: Select, nth: usize, names: &[Name]) -> OneSelect {
@@ -23,7 +21,7 @@ pub(super) fn nest(mut query: Select, nth: usize, names: &[Name]) -> OneSelect {
             *alias = Some(As::As(inner));
         }
     }
-    properties::plain(outer, Some(subquery(query, Some(table))))
+    properties::plain(outer, Some(from_subquery(query, table)))
 }
 
 /// Whether [`nest`] keeps the type of a result column.
@@ -50,7 +48,7 @@ fn with_type_of(expr: &Expr, column: Expr) -> Option<Expr> {
         Expr::Cast { type_name, .. } => Expr::cast(column, type_name.clone()),
         other if has_affinity(other) => column,
         other => match computed_values(other).map(|it| (it.numbers, it.strings))? {
-            (true, false) => Expr::binary(column, Operator::Multiply, *number(1)),
+            (true, false) => Expr::binary(column, Operator::Multiply, number(1)),
             (false, true) => {
                 let empty = Expr::Literal(Literal::String("''".to_owned()));
                 Expr::binary(column, Operator::Concat, empty)
@@ -115,5 +113,5 @@ fn computed_values(expr: &Expr) -> Option<Values> {
 /// Builds the LIMIT `-1`.
 #[allow(clippy::unnecessary_box_returns)]
 pub(super) fn unlimited() -> Box<Expr> {
-    Box::new(Expr::Unary(UnaryOperator::Negative, number(1)))
+    Box::new(Expr::Unary(UnaryOperator::Negative, Box::new(number(1))))
 }

@@ -16,9 +16,11 @@ use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_functions as functions;
 use ferrolite_sql_runtime::rule::{self, Rule, RuleKind, Snapshot, Stage};
 use ferrolite_sql_syntax::ast::aggregates::contents;
+use ferrolite_sql_syntax::ast::clauses::column;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, bracketed};
 use ferrolite_sql_syntax::ast::scope::affinity::cast;
 use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::edits::build::{limit, number};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Limit, OneSelect, Operator, Select, SelectTable, UnaryOperator};
 
@@ -26,8 +28,6 @@ use super::arms::{Arms, sorts_like_reader};
 use super::columns::{self, Key};
 use super::nesting::unlimited;
 use crate::affinity::Tables;
-use crate::ast::build::{limit, number};
-use crate::ast::clauses::column;
 use crate::push_down_predicates::PushDown;
 
 /// Runs within [predicate pushdown](crate::push_down_predicates), for each compound query and each query
@@ -150,7 +150,7 @@ fn push_into_from(
     // The engine reads only decimal numbers as the bare LIMIT of a compound query.
     select.limit = Some(limit(match rows.to_string().parse::<u32>() {
         Ok(count) => number(count),
-        Err(_) => Box::new(Expr::Parenthesized(vec![Box::new(rows)])),
+        Err(_) => Expr::Parenthesized(vec![Box::new(rows)]),
     }));
     Ok(true)
 }
@@ -175,14 +175,14 @@ fn needed_rows(clause: Option<Limit>, schema: &Schema) -> Result<Option<Expr>> {
     };
     let literal = |expr: &Expr| expr.to_string().parse::<u32>().ok().map(u64::from);
     if let Some((count, offset)) = literal(&expr).zip(literal(&offset)) {
-        return Ok(Some(*number(count + offset)));
+        return Ok(Some(number(count + offset)));
     }
     // Either may be a string. A negative LIMIT means no limit, and a negative OFFSET means none.
-    let numeric = |expr: Expr| Expr::Binary(bracketed(expr), Operator::Add, number(0));
+    let numeric = |expr: Expr| Expr::Binary(bracketed(expr), Operator::Add, Box::new(number(0)));
     let (count, offset) = (numeric(*expr), numeric(*offset));
-    let skipped = functions::expr("max", vec![offset, *number(0)]);
+    let skipped = functions::expr("max", vec![offset, number(0)]);
     let sum = Expr::Binary(Box::new(count.clone()), Operator::Add, Box::new(skipped));
-    let is_negative = Expr::Binary(Box::new(count), Operator::Less, number(0));
+    let is_negative = Expr::Binary(Box::new(count), Operator::Less, Box::new(number(0)));
     let rows = functions::expr("iif", vec![is_negative, *unlimited(), sum]);
     Ok(Some(cast(rows, Affinity::Integer)))
 }

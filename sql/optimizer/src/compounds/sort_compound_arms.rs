@@ -11,15 +11,14 @@
 //!
 //! Names must be [qualified](crate::qualify_names).
 
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::{clauses, properties};
 use turso_parser::ast::{Expr, Select, Stmt};
 
 use super::arms::Arms;
 use super::columns;
 use crate::affinity::Tables;
-use crate::ast::clauses;
 use crate::conditions::conjuncts_of;
 
 /// Returns the number of changes.

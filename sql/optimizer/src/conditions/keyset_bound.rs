@@ -19,13 +19,13 @@ use ferrolite_sql_syntax::ast::properties::nothing;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::edits::build::number;
 use turso_parser::ast::{Expr, Operator, Stmt, UnaryOperator};
 
 use super::{
     collate, compare, conjuncts, disjuncts, each_filter, filtering_or, is_copyable, is_value,
     own_column, replace_terms,
 };
-use crate::ast::build::number;
 
 /// A disjunction with more terms is not a key.
 const MAX_DISJUNCTS: usize = 16;
@@ -159,8 +159,9 @@ fn extreme(first: &Bound<'_>, all: &[Bound<'_>], scope: &Scope<'_>) -> Option<Ex
     let (_, declared) = column.source.table()?.get_column_by_name(column.name())?;
     let affinity = column.affinity()?;
     // A disjunct whose value is NULL is never true, so that value is replaced by one that bounds nothing else.
+    let lowest = || Expr::Unary(UnaryOperator::Negative, Box::new(number("9e999")));
     let (function, neutral) = match first.operator {
-        Operator::LessEquals => ("max", Expr::Unary(UnaryOperator::Negative, number("9e999"))),
+        Operator::LessEquals => ("max", lowest()),
         _ => ("min", functions::pattern_bound::empty_blob()),
     };
     let values = all.iter().map(|bound| {

@@ -9,6 +9,7 @@
 //! engine scans the table. As in SQLite, the index must have all columns of the condition.
 
 use ferrolite_sql_syntax::ast::chains;
+use ferrolite_sql_syntax::ast::clauses::Change;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{Expr, Operator, Stmt};
@@ -17,7 +18,6 @@ use super::single_table::SingleTable;
 use super::{
     compare, conjuncts, keys_on, lower_bound, not_null_operand, own_column, set_conjuncts,
 };
-use crate::ast::clauses::Change;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
     let Some(change) = Change::in_any_order(stmt) else {

@@ -20,18 +20,17 @@
 mod lookup;
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::{unwrapped, values, written_width};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::tables::finds_one_row;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
 use limbo_core::schema::Index;
 use turso_parser::ast::{Expr, OneSelect, Select, Stmt};
 
 use super::row_value_conditions::{MAX_PREFIX, is_short_list, replace_comparisons};
 use super::{MAX_COPIED_TERMS, each_filter, is_value, keys_on, own_column};
-use crate::ast::clauses::{self, scope_of};
-use crate::ast::visitors::each_scoped_expr;
 use crate::subqueries::columns::{References, may_use_index};
 
 type Row = [Box<Expr>];
@@ -168,7 +167,7 @@ fn index_order(query: &Select, outer: &Scope<'_>) -> Option<Vec<usize>> {
     if !is_whole || !clauses::reads_whole_table(one) || clauses::group_by(one).is_some() {
         return None;
     }
-    let scope = scope_of(clauses::from(one)?, outer);
+    let scope = Scope::for_from(Some(clauses::from(one)?), outer);
     let shown = clauses::columns(one).iter();
     let shown = shown.map(|it| own_column(clauses::column(it)?, &scope)?.column);
     let shown: Vec<usize> = shown.collect::<Option<_>>()?;
@@ -240,7 +239,7 @@ fn is_repeatable(query: &mut Select, scope: &Scope<'_>) -> Result<bool> {
         return Ok(query.body.compounds.is_empty() && values.all(|it| is_value(it)));
     }
     let mut uses_alias = false;
-    each_scoped_expr(query, scope, |expr, scope| {
+    visit::all_exprs(query, scope, Mode::NAMES, |expr, scope| {
         if let Expr::Id(name) | Expr::Name(name) = expr {
             uses_alias |= scope.is_alias(name.as_str()) && own_column(expr, scope).is_none();
         }

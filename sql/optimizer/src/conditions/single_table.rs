@@ -4,21 +4,19 @@ use std::collections::HashSet;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::aggregates::contents;
+use ferrolite_sql_syntax::ast::clauses::{self, Change};
 use ferrolite_sql_syntax::ast::equivalence::is_same;
-use ferrolite_sql_syntax::ast::patterns;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, aliased_in};
 use ferrolite_sql_syntax::ast::tables::keys_of;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::ast::{from_clause, patterns, properties};
 use limbo_core::schema::Index;
 use turso_parser::ast::{
     Expr, Indexed, Literal, OneSelect, Operator, ResultColumn, SelectTable, SortedColumn, Stmt,
 };
 
 use super::{conjuncts, in_operand, keys_on, own_column};
-use crate::ast::clauses::{self, Change, scope_of};
-use crate::ast::visitors::{each_scoped_expr, each_scoped_query};
 
 /// A query, UPDATE or DELETE with one table and a WHERE, for which no index has been chosen.
 pub(crate) struct SingleTable<'a> {
@@ -33,7 +31,7 @@ pub(crate) type Choose = fn(&SingleTable<'_>) -> Result<Option<Indexed>>;
 
 /// Adds the INDEXED BY or NOT INDEXED that `choose` returns to each such table.
 pub(crate) fn choose_indexes(stmt: &mut Stmt, outer: &Scope<'_>, choose: Choose) -> Result {
-    each_scoped_query(stmt, outer, |select, outer| {
+    visit::selects_done(stmt, outer, Mode::NAMES, |select, outer| {
         let around = Scope::for_query(select, outer);
         let has_limit = select.limit.is_some();
         for (member, order_by) in contents::arms(select) {
@@ -44,12 +42,12 @@ pub(crate) fn choose_indexes(stmt: &mut Stmt, outer: &Scope<'_>, choose: Choose)
                 continue;
             };
             let chosen = choose(&SingleTable {
-                scope: &scope_of(from, &around),
+                scope: &Scope::for_from(Some(from), &around),
                 condition,
                 query: Some((&*member, &*order_by)),
                 has_limit,
             })?;
-            if let Some((from, _)) = clauses::from_mut(member)
+            if let Some((_, from, _)) = from_clause::of_arm(member)
                 && let SelectTable::Table(_, _, indexed) = &mut *from.select
             {
                 *indexed = chosen;
@@ -260,7 +258,7 @@ impl<'a> SingleTable<'a> {
     ) -> Result<HashSet<Option<usize>>> {
         let (sources, mut used) = (&self.scope.sources, HashSet::new());
         for expr in exprs {
-            each_scoped_expr(&mut expr.clone(), self.scope, |expr, scope| {
+            visit::all_exprs(&mut expr.clone(), self.scope, Mode::NAMES, |expr, scope| {
                 if let Some(column) = scope.column(expr)
                     && sources.iter().any(|it| it.contains(column.source))
                 {

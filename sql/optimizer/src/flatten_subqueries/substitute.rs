@@ -2,13 +2,12 @@
 
 use std::collections::HashMap;
 
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{self, Result};
+use ferrolite_sql_syntax::edits::build::number;
 use turso_parser::ast::{As, Expr, OneSelect, ResultColumn, SortedColumn};
-
-use crate::ast::build::number;
-use crate::ast::{clauses, visitors};
 
 /// The columns of the flattened subqueries, by subquery name.
 pub(super) type Flattened = HashMap<String, Vec<(String, Expr)>>;
@@ -40,7 +39,7 @@ pub(super) fn substitute(one: &mut OneSelect, gone: &Flattened, scope: &Scope<'_
             *expr = meaning.clone();
             Ok(())
         }
-        None => visitors::substitute(expr, scope, |it| meaning_of(it, gone)),
+        None => visit::substitute(expr, scope, |it| meaning_of(it, gone)),
     })
 }
 
@@ -62,7 +61,7 @@ pub(super) fn substitute_in_order(
             Some(meaning) => {
                 let is_it = |shown: &Expr| *shown == *term.expr;
                 if let Some(at) = properties::shown(columns).position(|shown| is_it(shown)) {
-                    term.expr = number(at + 1);
+                    term.expr = Box::new(number(at + 1));
                 } else if ExprProperties::at([&mut meaning.clone()], scope.schema)?.is_constant() {
                     continue;
                 } else {
@@ -71,7 +70,7 @@ pub(super) fn substitute_in_order(
             }
             None => {
                 let was = term.expr.clone();
-                visitors::substitute(&mut term.expr, scope, |it| meaning_of(it, gone))?;
+                visit::substitute(&mut term.expr, scope, |it| meaning_of(it, gone))?;
                 // A constant does not affect the order, and a number would be read as a column position.
                 if was != term.expr
                     && ExprProperties::at([&mut *term.expr], scope.schema)?.is_constant()

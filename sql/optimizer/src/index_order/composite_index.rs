@@ -18,12 +18,14 @@
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::aggregates::contents;
+use ferrolite_sql_syntax::ast::clauses::{self, Change};
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::{self, unwrapped};
 use ferrolite_sql_syntax::ast::scope::{self, Scope};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
-use ferrolite_sql_syntax::ast::visit::Result;
-use ferrolite_sql_syntax::ast::{chains, patterns};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::ast::{chains, from_clause, patterns};
+use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::{Index, Schema};
 use limbo_core::{WalkControl, walk_expr_mut};
 use turso_parser::ast::{
@@ -37,9 +39,6 @@ use super::join_order_for_limit::{is_measured, max_excess};
 use super::leading_list::{listed_column, search_list};
 use super::query::{self, Query, Set};
 use crate::access_paths::{in_search, narrow_index};
-use crate::ast::build;
-use crate::ast::clauses::{self, Change, scope_of};
-use crate::ast::visitors::each_scoped_query;
 use crate::conditions::conjuncts_of;
 use crate::join_order::as_source;
 use crate::subqueries::columns::References;
@@ -59,7 +58,7 @@ enum Choice {
 
 /// Returns whether a subquery has been added. `is_command` is set for a command of a trigger.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, is_command: bool) -> Result<bool> {
-    each_scoped_query(stmt, scope, |select, outer| {
+    visit::selects_done(stmt, scope, Mode::NAMES, |select, outer| {
         rewrite_query(select, outer, is_command)
     })?;
     let Some(change) = Change::in_any_order(stmt).filter(|it| it.with.is_none()) else {
@@ -122,7 +121,7 @@ fn choose(
     let extreme = extreme(query.columns).filter(|_| query.group_by.is_empty());
     let reads_all = computed.windows || computed.direct_aggregates && query.group_by.is_empty();
     let stops_early = has_limit && !reads_all || extreme.is_some();
-    let scope = scope_of(query.from, outer);
+    let scope = Scope::for_from(Some(query.from), outer);
     let condition = searchable(query.condition, &scope)?;
     query.condition = condition.as_ref();
     query.order_by = extreme.as_ref().map_or(order_by, std::slice::from_ref);
@@ -287,7 +286,7 @@ fn rewrite_query(select: &mut Select, outer: &Scope<'_>, is_command: bool) -> Re
             continue;
         }
         let choices = choose(one, order_by, has_limit, &around)?;
-        let Some((from, where_clause)) = clauses::from_mut(one) else {
+        let Some((_, from, where_clause)) = from_clause::of_arm(one) else {
             continue;
         };
         for ((table, _), choice) in properties::tables(from).zip(choices) {
@@ -379,8 +378,8 @@ fn query_of(
     column: ResultColumn,
     condition: &Expr,
 ) -> OneSelect {
-    let from = build::from(as_source(table, hint));
-    build::select(vec![column], Some(from), Some(Box::new(condition.clone())))
+    let from = build::from_table(as_source(table, hint));
+    build::filtered(vec![column], Some(from), Some(Box::new(condition.clone())))
 }
 
 /// Returns the argument of `min()` or `max()` as a term of ORDER BY. The engine stops at the first row only if the call is
@@ -393,11 +392,7 @@ fn extreme(columns: &[ResultColumn]) -> Option<SortedColumn> {
         return None;
     };
     let only = args.first().filter(|_| patterns::extreme(call).is_some())?;
-    Some(SortedColumn {
-        expr: only.clone(),
-        order: None,
-        nulls: None,
-    })
+    Some(build::sorted(only.clone(), None))
 }
 
 /// Returns a condition as the search sees it. It skips to the values of a list that a unary `+` hides from the engine,

@@ -7,13 +7,13 @@
 //!
 //! The groups then come in the order of that index, as in SQLite. The engine reorders the terms only to match ORDER BY.
 
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::Select;
 
 use super::join_order_for_limit::ordered_path;
 use super::query::{self, Key, Query};
-use crate::ast::clauses;
 
 pub(crate) fn rewrite(select: &mut Select, outer: &Scope<'_>) -> Result {
     if select.order_by.is_empty()

@@ -11,13 +11,14 @@
 //! their rowids. Such columns can therefore be added to GROUP BY, or removed from it, without changing the groups.
 //! If the rowid is the first term, they are removed even without LIMIT, which saves a sort of all rows.
 
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
-use turso_parser::ast::{Expr, Select, SortOrder, SortedColumn};
+use ferrolite_sql_syntax::edits::build;
+use turso_parser::ast::{Expr, Select, SortOrder};
 
 use super::join_order_for_limit;
 use super::query::{self, Clauses, Key, Operand, Query, Set, Test};
-use crate::ast::clauses::{self, scope_of};
 
 /// The new terms of GROUP BY, of which the last is the rowid.
 struct Groups {
@@ -37,11 +38,7 @@ pub(crate) fn rewrite(select: &mut Select, outer: &Scope<'_>) -> Result {
         let rowid = terms.last().zip(added);
         select
             .order_by
-            .extend(rowid.map(|(rowid, order)| SortedColumn {
-                expr: Box::new(rowid.clone()),
-                order: Some(order),
-                nulls: None,
-            }));
+            .extend(rowid.map(|(rowid, order)| build::sorted(rowid.clone(), Some(order))));
         group_by.exprs = terms.into_iter().map(Box::new).collect();
     } else if is_grouped_by_first(select, outer) == Some(true)
         && let Some(group_by) = clauses::group_by_mut(&mut select.body.select)
@@ -58,7 +55,7 @@ fn is_grouped_by_first(select: &Select, outer: &Scope<'_>) -> Option<bool> {
         return None;
     }
     let around = Scope::for_query(select, outer);
-    let scope = scope_of(clauses.from, &around);
+    let scope = Scope::for_from(Some(clauses.from), &around);
     let query = clauses.analyse(&scope)?;
     let terms: Vec<_> = query.group_terms().collect::<Option<_>>()?;
     let first = terms.first().filter(|it| it.operand == Operand::Rowid)?;

@@ -16,16 +16,15 @@
 
 use std::collections::HashSet;
 
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use ferrolite_sql_syntax::ast::{from_clause, properties};
 use turso_parser::ast::{
     Indexed, JoinOperator, JoinType, OneSelect, ResultColumn, Select, SelectTable,
 };
 
 use super::access_path::{AccessPath, Order};
 use super::query::{self, Key, Query, Set, Term, Test};
-use crate::ast::clauses;
 
 /// An index that provides the order may read this many times the rows of the best filter. As in SQLite, it loses to a
 /// bound on one side only where it is the sole table and each row costs a lookup.
@@ -71,7 +70,7 @@ impl Visitor for JoinOrderForLimit {
 
 /// Removes the parentheses around the first joins of a query, which have no effect. Returns their number.
 fn remove_parentheses(one: &mut OneSelect) -> usize {
-    let Some((from, _)) = clauses::from_mut(one) else {
+    let Some((_, from, _)) = from_clause::of_arm(one) else {
         return 0;
     };
     let mut removed = 0;

@@ -11,12 +11,12 @@
 
 use ferrolite_sql_functions as functions;
 use ferrolite_sql_functions::SORT_KEYS;
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
 use turso_parser::ast::{Expr, Select};
 
 use super::query::{self, Query};
-use crate::ast::clauses;
 
 /// Further keys rarely end a scan earlier.
 const MAX_KEYS: usize = 8;

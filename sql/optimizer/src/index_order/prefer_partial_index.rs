@@ -10,6 +10,7 @@
 //! rows, so a unary `+` keeps the other index from providing the order. The rule applies to a single table.
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::scope::{Scope, aliased_in};
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{Expr, Select, UnaryOperator};
@@ -18,7 +19,6 @@ use super::access_path::AccessPath;
 use super::join_order_for_limit::MAX_EXCESS;
 use super::query::{Clauses, Query};
 use crate::access_paths::statistics;
-use crate::ast::clauses::{self, scope_of};
 
 pub(crate) fn rewrite(select: &mut Select, outer: &Scope<'_>) -> Result {
     if should_sort(select, outer) == Some(true)
@@ -46,7 +46,7 @@ fn should_sort(select: &Select, outer: &Scope<'_>) -> Option<bool> {
         return None;
     }
     let around = Scope::for_query(select, outer);
-    let scope = scope_of(clauses.from, &around);
+    let scope = Scope::for_from(Some(clauses.from), &around);
     is_partial_index_better(&clauses.analyse(&scope)?)
 }
 

@@ -6,17 +6,15 @@ mod conditions;
 mod keys;
 mod names;
 
-use ferrolite_sql_syntax::ast::patterns;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::{clauses, patterns};
 use limbo_core::schema::{Schema, Table};
 use turso_parser::ast::{
     Expr, FromClause, Indexed, JoinOperator, JoinType, OneSelect, ResultColumn, Select,
     SelectTable, SortedColumn, UnaryOperator,
 };
-
-use crate::ast::clauses::{self, scope_of};
 
 pub(super) use crate::conditions::comparisons::Test;
 pub(super) use conditions::{Conditions, Term};
@@ -150,7 +148,7 @@ fn analyse_with<T>(
         return Ok(None);
     };
     let around = Scope::for_query(select, outer);
-    let scope = scope_of(clauses.from, &around);
+    let scope = Scope::for_from(Some(clauses.from), &around);
     let mut query = clauses.empty(&scope);
     let is_known = query.add_tables().is_some()
         && add_keys(&mut query).is_some()

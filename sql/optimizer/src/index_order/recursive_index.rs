@@ -9,16 +9,14 @@
 //! [seems large](crate::materialize_subqueries::seemingly_many) it builds one, once for all steps.
 
 use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::ast::{clauses, properties};
 use turso_parser::ast::{
     JoinOperator, JoinedSelectTable, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt, With,
 };
 
 use super::query::{Clauses, Operand, Query, QueryTable, Term, Test};
-use crate::ast::clauses::{self, scope_of};
-use crate::ast::visitors::each_scoped_query;
 use crate::flatten_subqueries::MAX_TABLES;
 use crate::materialize_subqueries::seemingly_many;
 
@@ -32,7 +30,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     if let Some(Some(with)) = properties::with_of(stmt) {
         rewrite_steps(with, scope);
     }
-    each_scoped_query(stmt, scope, |select, outer| {
+    visit::selects_done(stmt, scope, Mode::NAMES, |select, outer| {
         if let Some(with) = &mut select.with {
             rewrite_steps(with, outer);
         }
@@ -45,8 +43,7 @@ fn rewrite_steps(with: &mut With, outer: &Scope<'_>) {
     if !with.ctes.iter().any(|table| may_apply(&table.select)) {
         return;
     }
-    let mut defined = Scope::within(outer);
-    defined.define(with);
+    let defined = Scope::for_with(Some(with), outer);
     for table in with.ctes.iter_mut().filter(|it| it.select.with.is_none()) {
         for arm in &mut table.select.body.compounds {
             if let Some(first) = first_tables(&arm.select, &table.tbl_name, &defined) {
@@ -67,7 +64,7 @@ fn first_tables(step: &OneSelect, name: &Name, defined: &Scope<'_>) -> Option<[u
     if clauses.columns.contains(&ResultColumn::Star) || clauses.from.joins.len() + 1 >= MAX_TABLES {
         return None;
     }
-    let scope = scope_of(clauses.from, defined);
+    let scope = Scope::for_from(Some(clauses.from), defined);
     let query = clauses.analyse(&scope).filter(|it| !it.is_fixed)?;
     let is_known = |term: &&Term<'_>| term.needs & !(1 << recursive) == 0;
     let inner = || query.tables.iter().filter(|table| !table.is_left);

@@ -8,6 +8,7 @@
 //! These are the columns that WHERE makes constant, and in ORDER BY the columns of a table that follow one of its unique
 //! keys. An index can then provide the order without containing them.
 
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::row_values::core;
 use ferrolite_sql_syntax::ast::scope::Scope;
@@ -15,7 +16,6 @@ use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
 use turso_parser::ast::{Expr, Operator, Select};
 
 use super::query::{self, Key, Operand, Query, Test};
-use crate::ast::clauses;
 use crate::conditions::conjuncts;
 
 #[derive(Default)]

@@ -6,11 +6,9 @@
 //! ```
 
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::edits::build::{limit, number};
 use turso_parser::ast::{Expr, Stmt};
-
-use crate::ast::build::{limit, number};
-use crate::ast::visitors::each_expr;
 
 /// Whether an expression is such a subquery.
 pub(crate) fn may_apply(expr: &Expr) -> bool {
@@ -19,7 +17,7 @@ pub(crate) fn may_apply(expr: &Expr) -> bool {
 }
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    each_expr(stmt, scope, |expr| {
+    visit::all_exprs(stmt, scope, Mode::SYNTAX, |expr, _| {
         if may_apply(expr)
             && let Expr::Subquery(query) = expr
         {

@@ -10,15 +10,13 @@
 //! `IN (SELECT …)`, which is computed once: as an EXISTS, it would see the rows that the statement has changed since.
 
 use ferrolite_sql_runtime::rule::Trace;
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use ferrolite_sql_syntax::ast::{clauses, properties};
+use ferrolite_sql_syntax::edits::build::select_from;
 use ferrolite_sql_syntax::expansion::Measured;
-use turso_parser::ast::{Expr, SelectTable, Stmt, Update};
+use turso_parser::ast::{Expr, Stmt, Update};
 
-use crate::ast::build::select_from;
-use crate::ast::clauses;
-use crate::ast::visitors::each_expr;
 use crate::qualify_names;
 
 /// Each subquery has its own work limit, so only this many are optimized.
@@ -51,20 +49,38 @@ pub(crate) fn rewrite(
         } => (&*tbl_name, &mut Vec::new(), where_clause),
         _ => return Ok(()),
     };
-    let mut rule = CorrelatedJoins {
-        target: super::as_source(table, None),
-        statement: scope,
-        measured,
-        trace,
-        remaining: MAX_SUBQUERIES,
+    let target = super::as_source(table, None);
+    let mut remaining = MAX_SUBQUERIES;
+    let mut optimize = |expr: &mut Expr, _: &Scope<'_>| {
+        let query = match expr {
+            Expr::Subquery(query) | Expr::Exists(query) if remaining > 0 => query,
+            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => return Ok(Descend::No),
+            _ => return Ok(Descend::Yes),
+        };
+        remaining -= 1;
+        // An uncorrelated subquery is optimized as a statement of its own.
+        if qualify_names::name(&mut Stmt::Select((**query).clone()), scope).is_ok() {
+            return Ok(Descend::No);
+        }
+        let mut whole = Stmt::Select(select_from(expr.clone(), target.clone()));
+        crate::rewrite(&mut whole, scope, measured, trace)?;
+        if let Stmt::Select(optimized) = &mut whole
+            && optimized.with.is_none()
+            && let one = &mut optimized.body.select
+            && clauses::from(one).is_some_and(|it| it.joins.is_empty() && *it.select == target)
+            && let Some(result) = properties::shown(clauses::columns_mut(one)).next()
+        {
+            std::mem::swap(expr, result);
+        }
+        Ok(Descend::No)
     };
     for set in sets {
         if !has_filtered_in(&mut set.expr, scope)? {
-            visit::expr(&mut set.expr, scope, &mut rule)?;
+            visit::exprs(&mut *set.expr, scope, Mode::SYNTAX, &mut optimize)?;
         }
     }
     if let Some(condition) = condition {
-        visit::expr(condition, scope, &mut rule)?;
+        visit::exprs(&mut **condition, scope, Mode::SYNTAX, &mut optimize)?;
     }
     if measured.check_rewritten(&changed, scope.schema).is_ok() {
         *stmt = changed;
@@ -75,46 +91,10 @@ pub(crate) fn rewrite(
 /// Looks for an IN whose subquery is more than a whole table. SQLite reads the index of a whole table in place.
 fn has_filtered_in(value: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
     let mut found = false;
-    each_expr(value, scope, |expr| {
+    visit::all_exprs(value, scope, Mode::SYNTAX, |expr, _| {
         if let Expr::InSelect { rhs, .. } = expr {
             found |= !clauses::reads_whole_table(&rhs.body.select);
         }
     })?;
     Ok(found)
-}
-
-struct CorrelatedJoins<'s> {
-    target: SelectTable,
-    statement: &'s Scope<'s>,
-    measured: Measured,
-    trace: Option<&'s Trace>,
-    remaining: usize,
-}
-
-impl Visitor for CorrelatedJoins<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        let query = match expr {
-            Expr::Subquery(query) | Expr::Exists(query) if self.remaining > 0 => query,
-            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => return Ok(Descend::No),
-            _ => return Ok(Descend::Yes),
-        };
-        self.remaining -= 1;
-        // An uncorrelated subquery is optimized as a statement of its own.
-        if qualify_names::name(&mut Stmt::Select((**query).clone()), self.statement).is_ok() {
-            return Ok(Descend::No);
-        }
-        let mut whole = Stmt::Select(select_from(expr.clone(), self.target.clone()));
-        crate::rewrite(&mut whole, self.statement, self.measured, self.trace)?;
-        if let Stmt::Select(optimized) = &mut whole
-            && optimized.with.is_none()
-            && let one = &mut optimized.body.select
-            && clauses::from(one).is_some_and(|it| it.joins.is_empty() && *it.select == self.target)
-            && let Some(result) = properties::shown(clauses::columns_mut(one)).next()
-        {
-            std::mem::swap(expr, result);
-        }
-        Ok(Descend::No)
-    }
 }

@@ -10,12 +10,11 @@
 //!
 //! Names must be [qualified](crate::qualify_names).
 
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, FromClause, JoinOperator, JoinedSelectTable, SelectTable};
-
-use crate::ast::clauses;
 
 /// Returns the number of changes.
 pub(crate) fn rewrite(

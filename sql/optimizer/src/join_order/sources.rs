@@ -3,11 +3,12 @@
 
 use std::collections::{HashMap, HashSet};
 
-use ferrolite_sql_syntax::ast::chains;
+use ferrolite_sql_syntax::ast::patterns::is_one_of;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::{chains, from_clause};
 use turso_parser::ast::{
     Expr, FromClause, JoinConstraint, JoinOperator, OneSelect, Operator, Select, SelectTable,
 };
@@ -18,7 +19,6 @@ use super::terms::{
     Choice, Filter, Term, has_choices, implied_equalities, is_null_test, selectivity,
 };
 use crate::access_paths::statistics;
-use crate::ast::clauses;
 use crate::conditions::comparisons::comparisons;
 use crate::conditions::conjuncts;
 use crate::push_down_predicates::PushDown;
@@ -152,7 +152,7 @@ impl Join {
         push: &PushDown<'_>,
         ctes: &Ctes,
     ) -> Result<Option<Self>> {
-        let Some((from, where_clause)) = clauses::from_mut(one) else {
+        let Some((_, from, where_clause)) = from_clause::of_arm(one) else {
             return Ok(None);
         };
         let is_written = properties::all_parts(from, None).is_some();
@@ -474,8 +474,7 @@ fn of_source(terms: &[(Set, Term)], bit: Set) -> Vec<Term> {
 }
 
 fn is_json_function(function: &str) -> bool {
-    let mut names = ["json_each", "json_tree"].into_iter();
-    names.any(|name| name.eq_ignore_ascii_case(function))
+    is_one_of(function, &["json_each", "json_tree"])
 }
 
 /// Adds the estimates for the common table expressions of a query, except recursive ones.

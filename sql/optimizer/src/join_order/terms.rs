@@ -1,5 +1,6 @@
 //! The conditions of a join: how they can find the rows of a source, and how many rows they leave.
 
+use ferrolite_sql_syntax::ast::patterns::is_one_of;
 use ferrolite_sql_syntax::ast::properties;
 use turso_parser::ast::{Expr, Literal, Operator};
 
@@ -99,8 +100,7 @@ pub(super) fn is_null_test(condition: &Expr) -> bool {
 }
 
 fn is_likelihood(function: &str) -> bool {
-    let mut names = ["likely", "unlikely", "likelihood"].into_iter();
-    names.any(|name| name.eq_ignore_ascii_case(function))
+    is_one_of(function, &["likely", "unlikely", "likelihood"])
 }
 
 /// Whether a value suggests a column with few values: a flag, or one letter such as `'Y'`.

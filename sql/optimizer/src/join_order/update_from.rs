@@ -19,7 +19,8 @@ use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Result};
-use ferrolite_sql_syntax::ast::{chains, from_clause, properties};
+use ferrolite_sql_syntax::ast::{chains, clauses, from_clause, properties};
+use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     As, Expr, Indexed, JoinOperator, Operator, Select, SelectTable, Stmt, Update,
@@ -30,7 +31,6 @@ use super::sources::{self, Ctes, Join, Source};
 use super::terms::Term;
 use super::{as_source, indexed_by};
 use crate::affinity::Tables;
-use crate::ast::{build, clauses};
 use crate::conditions::set_conjuncts;
 use crate::push_down_predicates::PushDown;
 use crate::qualify_names;
@@ -112,7 +112,7 @@ fn query_of(update: &Update) -> Option<Stmt> {
     }
     let target = as_source(&update.tbl_name, update.indexed.clone());
     from.joins.push(build::join(JoinOperator::Comma, target));
-    let one = build::select(Vec::new(), Some(from), update.where_clause.clone());
+    let one = build::filtered(Vec::new(), Some(from), update.where_clause.clone());
     let mut query = properties::alone(one);
     query.with.clone_from(&update.with);
     Some(Stmt::Select(query))

@@ -3,13 +3,13 @@
 use ferrolite_sql_syntax::ast::scope::Source;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::edits::build::derived;
 use turso_parser::ast::{
     As, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Name, Operator, QualifiedName,
     SelectTable,
 };
 
 use super::{ColumnNaming, Names, RenamingScope, ambiguous, qualified};
-use crate::ast::build::derived;
 
 impl Names<'_> {
     pub(super) fn from(
@@ -124,7 +124,7 @@ impl Names<'_> {
                     } else {
                         let select = definition.text.select.clone();
                         let (select, columns) = self.definition(definition, place, select)?;
-                        *table = derived(select, Some(name.clone()));
+                        *table = derived(select, Some(As::As(name.clone())));
                         made(columns)
                     }
                 } else {

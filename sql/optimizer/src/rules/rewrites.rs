@@ -5,12 +5,13 @@ use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::rule::Rule;
 use ferrolite_sql_runtime::rule::RuleKind::{Compatibility, Optimization};
 use ferrolite_sql_syntax::ast::patterns;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::stage::rewrite::Owner;
+use turso_parser::ast::Select;
 
 use super::Rewrite;
 use crate::access_paths::{in_search, narrow_index};
-use crate::ast::visitors::each_scoped_query;
 use crate::conditions::single_table::{Choose, choose_indexes};
 use crate::conditions::{
     expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, not_null_range,
@@ -46,6 +47,11 @@ fn name_indexes(it: &mut Rewrite<'_>, choose: Choose) -> Result {
         true => choose_indexes(it.stmt, it.scope, choose),
         false => Ok(()),
     }
+}
+
+/// Runs a rule for each query, after its subqueries.
+fn each_query(it: &mut Rewrite<'_>, rule: fn(&mut Select, &Scope<'_>) -> Result) -> Result {
+    visit::selects_done(it.stmt, it.scope, Mode::NAMES, rule)
 }
 
 pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
@@ -116,13 +122,13 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
         name: "group_by_index",
         kind: Optimization,
         applies: |it| it.own.limited && it.features.aggregates.group_by && it.optimizes(),
-        apply: |it| each_scoped_query(it.stmt, it.scope, group_by_index::rewrite),
+        apply: |it| each_query(it, group_by_index::rewrite),
     },
     Rule {
         name: "group_by_rowid",
         kind: Optimization,
         applies: |it| it.features.aggregates.group_by && it.optimizes(),
-        apply: |it| each_scoped_query(it.stmt, it.scope, group_by_rowid::rewrite),
+        apply: |it| each_query(it, group_by_rowid::rewrite),
     },
     // After the rules that settle what names and expressions mean, because it moves them between queries.
     Rule {
@@ -261,7 +267,7 @@ pub(super) const INDEXES: &[Rule<Rewrite<'static>>] = &[
         name: "prefer_filter_index",
         kind: Optimization,
         applies: |it| it.optimizes() && (it.own.sorted || it.features.subqueries),
-        apply: |it| each_scoped_query(it.stmt, it.scope, prefer_filter_index::rewrite),
+        apply: |it| each_query(it, prefer_filter_index::rewrite),
     },
     Rule {
         name: "narrow_index",
@@ -357,7 +363,7 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
                 && it.optimizes()
                 && it.own.conditions.searches(it.stmt, it.scope.schema)
         },
-        apply: |it| each_scoped_query(it.stmt, it.scope, prefer_partial_index::rewrite),
+        apply: |it| each_query(it, prefer_partial_index::rewrite),
     },
     // After the rules that move conditions or change sort keys.
     Rule {

@@ -13,11 +13,11 @@ use ferrolite_sql_syntax::ast::aggregates::contents::Contents;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::edits::build::{qualified, select_from};
 use turso_parser::ast::{Expr, Name, QualifiedName, SelectTable, UnaryOperator};
 
 use super::join::{self, Join};
 use super::string;
-use crate::ast::build::{qualified, select_from};
 
 /// Replaces the calls that belong to the tables of a join.
 pub(super) fn rewrite(expr: &mut Expr, join: &mut Join<'_>) -> Result {

@@ -5,10 +5,11 @@ use ferrolite_sql_functions as functions;
 use ferrolite_sql_runtime::engine::packed;
 use ferrolite_sql_runtime::virtual_tables::functions::ROWID;
 use ferrolite_sql_runtime::virtual_tables::{Hosted, request};
-use ferrolite_sql_syntax::ast::chains;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::{self, unwrapped};
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
+use ferrolite_sql_syntax::ast::{chains, clauses};
+use ferrolite_sql_syntax::edits::build::{self, derived, qualified, select_from};
 use limbo_core::LimboError;
 use turso_parser::ast::{
     self, As, Expr, LikeOperator, Literal, Name, ResultColumn, Select, SelectTable,
@@ -16,8 +17,6 @@ use turso_parser::ast::{
 
 use super::join::{self, Join, Member, Set, bit};
 use super::string;
-use crate::ast::build::{self, derived, qualified, select_from};
-use crate::ast::clauses;
 
 /// The alias of the table in a generated subquery.
 const INNER: &str = "ferrolite_rows";
@@ -127,9 +126,7 @@ pub(super) fn of_arguments(
         .filter(|it| it.1.hidden);
     let (name, max) = (&hosted.definition.name, hidden.clone().count());
     if arguments.len() > max {
-        return Err(LimboError::ParseError(format!(
-            "too many arguments on {name}() - max {max}"
-        )));
+        return refuse(format!("too many arguments on {name}() - max {max}"));
     }
     let mut equalities = Vec::new();
     for ((index, column), argument) in hidden.zip(arguments) {
@@ -326,7 +323,7 @@ impl<'j, 'a> Finder<'j, 'a> {
             _ => return None,
         };
         let list = functions::expr("group_concat", vec![functions::expr(ROWID, vec![column])]);
-        let table = derived(query, Some(build::name(INNER)));
+        let table = derived(query, Some(As::As(build::name(INNER))));
         Some(Expr::Subquery(select_from(list, table).into()))
     }
 

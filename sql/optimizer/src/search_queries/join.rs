@@ -11,9 +11,9 @@ use ferrolite_sql_syntax::ast::chains;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{ROWID, ResolvedColumn, Scope, Source};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor, refuse};
+use ferrolite_sql_syntax::edits::build::qualified;
 use ferrolite_sql_syntax::edits::hash_joins::reading;
-use limbo_core::LimboError;
 use turso_parser::ast::{
     Expr, FromClause, Indexed, JoinConstraint, JoinOperator, Operator, QualifiedName, SelectTable,
 };
@@ -21,8 +21,6 @@ use turso_parser::ast::{
 use super::filters::{self, Filter, Kind};
 use super::join_order::{self, Step};
 use super::normalize;
-use crate::ast::build::qualified;
-use crate::ast::clauses::scope_of;
 
 /// A bit set of tables, by their written position.
 pub(super) type Set = u128;
@@ -106,10 +104,6 @@ fn source_count(table: &mut SelectTable) -> usize {
     }
 }
 
-fn is_request(arguments: &[Box<Expr>]) -> bool {
-    matches!(arguments, [only] if contents::call(only).is_some_and(|it| it.0 == packed::FUNCTION))
-}
-
 impl<'a> Join<'a> {
     /// `scope` has the sources of `from`, and possibly the target of an UPDATE after them.
     pub(super) fn new(from: &mut FromClause, scope: &'a Scope<'a>) -> Self {
@@ -127,7 +121,7 @@ impl<'a> Join<'a> {
         for (table, operator) in properties::tables(from) {
             let sources = rest.split_off(..source_count(table)).unwrap_or_default();
             let name = match table {
-                SelectTable::TableCall(_, arguments, _) if is_request(arguments) => None,
+                SelectTable::TableCall(_, arguments, _) if contents::is_packed(arguments) => None,
                 SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) => {
                     Some(name.clone())
                 }
@@ -296,15 +290,14 @@ impl<'a> Join<'a> {
                 }
                 SelectTable::Select { lateral: true, .. } => follows = bit(at) - 1,
                 SelectTable::Sub(inner, _) => {
-                    let scope = scope_of(inner, self.scope);
+                    let scope = Scope::for_from(Some(inner), self.scope);
                     Join::new(inner, &scope).plan(inner, None)?;
                     follows = bit(at) - 1;
                 }
                 SelectTable::Table(_, _, Some(Indexed::IndexedBy(index)))
                     if self.tables.get(at).is_some_and(|it| it.hosted.is_some()) =>
                 {
-                    let message = format!("no such index: {}", index.as_str());
-                    return Err(LimboError::ParseError(message));
+                    return refuse(format!("no such index: {}", index.as_str()));
                 }
                 SelectTable::Select { .. } | SelectTable::Table(..) => {}
             }

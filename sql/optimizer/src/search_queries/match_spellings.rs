@@ -11,13 +11,11 @@
 use ferrolite_search::{Operator, Role, Support};
 use ferrolite_sql_runtime::virtual_tables;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope};
-use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor, refuse};
 use ferrolite_sql_syntax::ast::{chains, properties};
-use limbo_core::LimboError;
 use turso_parser::ast::{self, Expr, LikeOperator, Stmt};
 
 use super::join;
-use crate::ast::visitors::each_scoped_expr;
 
 pub(crate) struct MatchSpellings;
 
@@ -108,7 +106,7 @@ impl Visitor for MatchSpellings {
                 lhs, not: false, ..
             } if is_handle(lhs) => {
                 let message = "IN (SELECT …) is not supported for full-text queries; join the subquery and use MATCH";
-                return Err(LimboError::ParseError(message.to_owned()));
+                return refuse(message);
             }
             _ => replace_equality(expr, Role::Handle, scope),
         }
@@ -119,9 +117,9 @@ impl Visitor for MatchSpellings {
 /// Finds a MATCH on a column of a subquery, or any use of a handle column that a subquery returns.
 pub(super) fn has_indirect_match(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
     let mut found = false;
-    each_scoped_expr(stmt, scope, |expr, scope| {
+    visit::all_exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         let derived = |expr: &Expr| scope.column(expr).filter(|it| it.source.table().is_none());
-        found |= match expr {
+        found |= match &*expr {
             Expr::Like { lhs, .. } if super::is_match(expr) => derived(lhs).is_some(),
             _ => derived(expr).is_some_and(|it| returns_handle(&it)),
         };

@@ -3,11 +3,9 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::patterns::is_column;
 use ferrolite_sql_syntax::ast::scope::{Origin, ResolvedColumn, Scope};
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use limbo_core::schema::{Index, IndexColumn, Schema};
 use turso_parser::ast::Expr;
-
-use crate::ast::visitors::each_scoped_expr;
 
 /// Resolves a reference to a column of the query's own tables.
 pub(super) fn own<'s>(expr: &Expr, scope: &'s Scope<'_>) -> Option<ResolvedColumn<'s>> {
@@ -28,7 +26,7 @@ pub(crate) struct References {
 impl References {
     pub(crate) fn of(expr: &mut Expr, query: &Scope<'_>) -> Result<Self> {
         let mut found = Self::default();
-        each_scoped_expr(expr, query, |expr, scope| {
+        visit::all_exprs(expr, query, Mode::NAMES, |expr, scope| {
             if is_column(expr) {
                 found.add(expr, scope, query);
             }

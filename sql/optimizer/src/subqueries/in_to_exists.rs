@@ -17,18 +17,17 @@
 //! Names must be [qualified](crate::qualify_names).
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, bracketed};
 use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::edits::build::number;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     Expr, FromClause, OneSelect, Operator, ResultColumn, Select, SelectTable, Stmt, UnaryOperator,
 };
 
 use crate::affinity::Tables;
-use crate::ast::build::number;
-use crate::ast::clauses;
-use crate::ast::visitors::each_query;
 use crate::conditions::{all_conjuncts, conjuncts, conjuncts_of, each_conjunct, not_null_operand};
 
 /// What the conditions of a query compare with constants.
@@ -51,8 +50,8 @@ struct Outer {
 /// Returns the number of rewritten conditions.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, tables: &Tables) -> Result<usize> {
     let (schema, mut done) = (scope.schema, 0);
-    each_query(stmt, scope, |select| {
-        for (from, condition) in properties::members(select).filter_map(clauses::from_mut) {
+    visit::selects_done(stmt, scope, Mode::SYNTAX, |select, _| {
+        for (_, from, condition) in from_clause::arms(select) {
             if let Some(condition) = condition {
                 done += InToExists { schema, tables }.rewrite(from, condition)?;
             }
@@ -242,7 +241,7 @@ impl InToExists<'_> {
         {
             return Ok(None);
         }
-        let column = std::mem::replace(column, number(1));
+        let column = std::mem::replace(column, Box::new(number(1)));
         *alias = None;
         let is_same = Expr::Binary(Box::new(asked.clone()), Operator::Equals, column);
         *where_clause = properties::both(where_clause.take(), Some(Box::new(is_same)));

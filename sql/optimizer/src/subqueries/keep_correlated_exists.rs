@@ -9,13 +9,13 @@
 //! usually near for an inequality. The index remains if the query tests each row of that same table, because it then
 //! costs no more than the query's own scan.
 
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use ferrolite_sql_syntax::edits::build::{limit, number};
 use turso_parser::ast::{Expr, Operator, Select, UnaryOperator};
 
 use super::columns::own;
-use crate::ast::build::{limit, number};
-use crate::ast::clauses::{self, scope_of};
 use crate::conditions::{conjuncts, is_inequality};
 
 /// Keeps such subqueries correlated.
@@ -52,7 +52,7 @@ fn is_scanned(query: &Select, is_alone: bool, outer: &Scope<'_>) -> bool {
         return false;
     }
     let around = Scope::for_query(query, outer);
-    let scope = scope_of(from, &around);
+    let scope = Scope::for_from(Some(from), &around);
     let Some(table) = scope.sources.first().and_then(|it| it.table()) else {
         return false;
     };

@@ -10,14 +10,14 @@
 //! more than the rows that are needed. The engine does not decorrelate a subquery with OFFSET, and the subquery returns
 //! one row in any case.
 
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
-use turso_parser::ast::{Expr, OneSelect, Select};
+use ferrolite_sql_syntax::edits::build;
+use turso_parser::ast::{Expr, Limit, OneSelect, Select};
 
 use super::columns::{self, own};
-use crate::ast::build::first_row;
-use crate::ast::clauses::{self, scope_of};
 use crate::conditions::conjuncts;
 
 /// Keeps such subqueries correlated.
@@ -53,7 +53,7 @@ fn is_looked_up(query: &mut Select, outer: &Scope<'_>) -> Result<bool> {
     if !ExprProperties::at(properties::shown(columns), outer.schema)?.aggregates {
         return Ok(false);
     }
-    let scope = scope_of(from, &around);
+    let scope = Scope::for_from(Some(from), &around);
     let is_lookup = |column: &Expr, value: &Expr| {
         let column = own(column, &scope).filter(|it| it.source.table().is_some());
         let origin = column.and_then(|it| it.origin());
@@ -71,7 +71,11 @@ impl Visitor for KeepCorrelated {
             && let Expr::Subquery(query) = expr
             && is_looked_up(query, scope)?
         {
-            query.limit = Some(first_row());
+            // `LIMIT 1 OFFSET 0` keeps the engine from turning the subquery into a join.
+            query.limit = Some(Limit {
+                expr: Box::new(build::number(1)),
+                offset: Some(Box::new(build::number(0))),
+            });
         }
         Ok(Descend::Yes)
     }

@@ -28,7 +28,8 @@ use ferrolite_sql_syntax::ast::patterns::{extreme, is_column, is_literal_or_para
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Origin, Scope, aliased_in};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor};
+use ferrolite_sql_syntax::edits::build::{self, derived, from_table, limit, number};
 use ferrolite_sql_syntax::edits::split;
 use limbo_core::schema::{Index, IndexColumn};
 use turso_parser::ast::{
@@ -38,9 +39,6 @@ use turso_parser::ast::{
 
 use super::columns::{self, References, own};
 use crate::access_paths::statistics;
-use crate::ast::build::{self, limit, number, subquery};
-use crate::ast::clauses::scope_of;
-use crate::ast::visitors::{each_expr, each_expr_pruned, each_scoped_query};
 use crate::conditions::{conjuncts_of, in_operand, lower_bound};
 use crate::index_order::join_order_for_limit::MAX_EXCESS;
 
@@ -52,7 +50,7 @@ const MAX_ARMS: usize = 32;
 /// Returns whether it has changed the statement.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
     let mut has_changed = false;
-    each_scoped_query(stmt, scope, |select, outer| {
+    visit::selects_done(stmt, scope, Mode::NAMES, |select, outer| {
         let scope = Scope::for_query(select, outer);
         split::sort_compound_by_position(select);
         for (one, order_by) in contents::arms(select) {
@@ -142,13 +140,13 @@ fn one_select(
     if is_grouped || !window_clause.is_empty() {
         return Ok(false);
     }
-    let scope = scope_of(from, outer);
+    let scope = Scope::for_from(Some(from), outer);
     let is_alone = group_by.is_none()
         && matches!(columns.as_slice(), [ResultColumn::Expr(only, _)] if extreme(only).is_some());
     // An unqualified name in WHERE may refer to a result alias.
     let mut uses_alias = false;
     if let Some(condition) = where_clause.as_deref_mut() {
-        each_expr(condition, &scope, |expr| {
+        visit::all_exprs(condition, &scope, Mode::SYNTAX, |expr, _| {
             if let Expr::Id(name) | Expr::Name(name) = &*expr {
                 uses_alias |=
                     aliased_in(columns, name.as_str()).is_some() && own(expr, &scope).is_none();
@@ -197,7 +195,7 @@ fn one_select(
             let mut value = call.query(access, from, where_clause.as_deref());
             if !value.body.compounds.is_empty() {
                 let column = call.on(Expr::Id(Name::exact(VALUE.to_owned())));
-                value = properties::alone(select(column, subquery(value, None), None));
+                value = properties::alone(select(column, from_table(derived(value, None)), None));
             }
             let value = Box::new(Expr::Subquery(Box::new(value)));
             let is_extreme = Expr::Binary(Box::new(call.argument), Operator::Is, value);
@@ -206,19 +204,19 @@ fn one_select(
         }
         _ => {
             let value = call.query(access, from, where_clause.take().as_deref());
-            *from = subquery(value, None);
+            *from = from_table(derived(value, None));
             Expr::Id(Name::exact(VALUE.to_owned()))
         }
     };
     for expr in evaluated {
-        each_expr_pruned(expr, &scope, |expr| {
+        visit::exprs(expr, &scope, Mode::SYNTAX, |expr, _| {
             if extreme(expr).is_some()
                 && let Expr::FunctionCall { args, .. } = expr
             {
                 *args = vec![Box::new(argument.clone())];
-                return Descend::No;
+                return Ok(Descend::No);
             }
-            Descend::Yes
+            Ok(Descend::Yes)
         })?;
     }
     Ok(true)
@@ -415,12 +413,9 @@ impl Call {
                 let is_min = self.extreme == Extreme::Min;
                 let not_null = is_min.then(|| Box::new(Expr::NotNull(argument())));
                 let condition = properties::both(condition, not_null);
+                let order = (!is_min).then_some(SortOrder::Desc);
                 Select {
-                    order_by: vec![SortedColumn {
-                        expr: number(1),
-                        order: (!is_min).then_some(SortOrder::Desc),
-                        nulls: None,
-                    }],
+                    order_by: vec![build::sorted(number(1), order)],
                     limit: Some(limit(number(1))),
                     ..properties::alone(select(*argument(), from.clone(), condition))
                 }
@@ -435,5 +430,5 @@ impl Call {
 fn select(value: Expr, from: FromClause, where_clause: Option<Box<Expr>>) -> OneSelect {
     let alias = As::As(Name::exact(VALUE.to_owned()));
     let column = ResultColumn::Expr(Box::new(value), Some(alias));
-    build::select(vec![column], Some(from), where_clause)
+    build::filtered(vec![column], Some(from), where_clause)
 }

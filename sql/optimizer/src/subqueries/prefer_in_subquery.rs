@@ -12,23 +12,23 @@
 //! The rule skips a query that is correlated, because it may run many times for one run of the subquery. It also skips a
 //! subquery without WHERE or LIMIT, which [an index may replace](super::in_existing_index).
 
+use ferrolite_sql_syntax::ast::clauses::{self, Change};
+use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::tables::finds_one_row;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use turso_parser::ast::{Expr, Operator, Stmt};
 
 use super::columns::{self, References, may_use_index, own};
-use crate::ast::clauses::{self, Change, scope_of};
-use crate::ast::visitors::each_scoped_query;
 use crate::conditions::conjuncts;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    each_scoped_query(stmt, scope, |select, outer| {
+    visit::selects_done(stmt, scope, Mode::NAMES, |select, outer| {
         let around = Scope::for_query(select, outer);
-        for (from, condition) in properties::members(select).filter_map(clauses::from_mut) {
+        for (_, from, condition) in from_clause::arms(select) {
             if let (Some((_, None)), Some(condition)) = (clauses::only_table(from), condition) {
-                prefer(condition, &scope_of(from, &around))?;
+                prefer(condition, &Scope::for_from(Some(from), &around))?;
             }
         }
         Ok(())
@@ -36,10 +36,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let Some(change) = Change::of(stmt) else {
         return Ok(());
     };
-    let mut outside = Scope::within(scope);
-    if let Some(with) = change.with {
-        outside.define(with);
-    }
+    let outside = Scope::for_with(change.with, scope);
     let target = change.scope(&outside);
     prefer(change.condition, &target)
 }

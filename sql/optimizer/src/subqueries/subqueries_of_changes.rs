@@ -14,9 +14,9 @@ use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use ferrolite_sql_syntax::expansion::Measured;
-use turso_parser::ast::{Expr, Name, OneSelect, Select, Stmt, With};
+use turso_parser::ast::{Expr, Name, OneSelect, Stmt, With};
 
 use super::columns::References;
 
@@ -37,14 +37,27 @@ pub(crate) fn rewrite(
     move_with(&mut changed, scope)?;
     let with = properties::with_of(&mut changed).and_then(|it| it.as_ref());
     let defined = with.into_iter().flat_map(|it| &it.ctes);
-    let mut rule = Subqueries {
-        defined: defined.map(|it| it.tbl_name.clone()).collect(),
-        statement: scope,
-        measured,
-        trace,
-        remaining: MAX_SUBQUERIES,
-    };
-    visit::statement(&mut changed, scope, &mut rule)?;
+    let defined: Vec<Name> = defined.map(|it| it.tbl_name.clone()).collect();
+    let mut remaining = MAX_SUBQUERIES;
+    visit::selects_done(&mut changed, scope, Mode::SYNTAX, |query, outer| {
+        if outer.depth_below(scope) > 0 || remaining == 0 {
+            return Ok(());
+        }
+        if !defined.is_empty() {
+            let read = TableReferences::within(query, outer.schema)?;
+            if defined.iter().any(|name| read.of(name) > 0) {
+                return Ok(());
+            }
+        }
+        remaining -= 1;
+        let empty = properties::alone(OneSelect::Values(Vec::new()));
+        let mut alone = Stmt::Select(std::mem::replace(query, empty));
+        crate::rewrite(&mut alone, scope, measured, trace)?;
+        if let Stmt::Select(optimized) = alone {
+            *query = optimized;
+        }
+        Ok(())
+    })?;
     if measured.check_rewritten(&changed, scope.schema).is_ok() {
         *stmt = changed;
     }
@@ -57,14 +70,30 @@ fn move_with(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         return Ok(());
     };
     let references = TableReferences::in_statement(stmt, scope.schema)?;
-    let mut visitor = MoveWith {
-        statement: scope,
-        references: count(&with, &references),
-        with: Some(with),
-    };
-    visit::statement(stmt, scope, &mut visitor)?;
+    let references = count(&with, &references);
+    let mut unmoved = Some(with);
+    visit::exprs(stmt, scope, Mode::NAMES, |expr, inner| {
+        let (Expr::Subquery(query) | Expr::Exists(query) | Expr::InSelect { rhs: query, .. }) =
+            expr
+        else {
+            return Ok(Descend::Yes);
+        };
+        if let Some(with) = &unmoved
+            && inner.depth_below(scope) == 0
+            && query.with.is_none()
+            && count(with, &TableReferences::within(query, inner.schema)?) == references
+        {
+            let mut moved = query.clone();
+            moved.with = Some(with.clone());
+            let names = References::of(&mut Expr::Exists(moved), inner)?;
+            if !names.own && !names.outer && !names.unknown {
+                query.with = unmoved.take();
+            }
+        }
+        Ok(Descend::No)
+    })?;
     if let Some(place) = properties::with_of(stmt) {
-        *place = visitor.with;
+        *place = unmoved;
     }
     Ok(())
 }
@@ -72,67 +101,4 @@ fn move_with(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
 /// Returns the number of references to the tables of a WITH.
 fn count(with: &With, references: &TableReferences) -> usize {
     with.ctes.iter().map(|it| references.of(&it.tbl_name)).sum()
-}
-
-struct MoveWith<'s> {
-    statement: &'s Scope<'s>,
-    /// `None` once it has been moved.
-    with: Option<With>,
-    references: usize,
-}
-
-impl Visitor for MoveWith<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        let (Expr::Subquery(query) | Expr::Exists(query) | Expr::InSelect { rhs: query, .. }) =
-            expr
-        else {
-            return Ok(Descend::Yes);
-        };
-        if let Some(with) = &self.with
-            && scope.depth_below(self.statement) == 0
-            && query.with.is_none()
-            && count(with, &TableReferences::within(query, scope.schema)?) == self.references
-        {
-            let mut moved = query.clone();
-            moved.with = Some(with.clone());
-            let names = References::of(&mut Expr::Exists(moved), scope)?;
-            if !names.own && !names.outer && !names.unknown {
-                query.with = self.with.take();
-            }
-        }
-        Ok(Descend::No)
-    }
-}
-
-struct Subqueries<'s> {
-    /// The tables of the statement's WITH.
-    defined: Vec<Name>,
-    statement: &'s Scope<'s>,
-    measured: Measured,
-    trace: Option<&'s Trace>,
-    remaining: usize,
-}
-
-impl Visitor for Subqueries<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn select_done(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
-        if outer.depth_below(self.statement) > 0 || self.remaining == 0 {
-            return Ok(());
-        }
-        if !self.defined.is_empty() {
-            let read = TableReferences::within(query, outer.schema)?;
-            if self.defined.iter().any(|name| read.of(name) > 0) {
-                return Ok(());
-            }
-        }
-        self.remaining -= 1;
-        let empty = properties::alone(OneSelect::Values(Vec::new()));
-        let mut alone = Stmt::Select(std::mem::replace(query, empty));
-        crate::rewrite(&mut alone, self.statement, self.measured, self.trace)?;
-        if let Stmt::Select(optimized) = alone {
-            *query = optimized;
-        }
-        Ok(())
-    }
 }

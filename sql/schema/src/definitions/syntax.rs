@@ -2,7 +2,7 @@
 
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{properties, triggers, upserts};
+use ferrolite_sql_syntax::ast::{clauses, properties, triggers, upserts};
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use turso_parser::ast::{
     Distinctness, Expr, FrameBound, FromClause, FunctionTail, InsertBody, Name, OneSelect, Over,
@@ -157,9 +157,7 @@ impl Syntax {
         if from.joins.len() >= MAX_FROM_TERMS {
             return refuse(format!("too many FROM clause terms, max: {MAX_FROM_TERMS}"));
         }
-        let joined = from.joins.iter().map(|join| &join.table);
-        let mut tables = std::iter::once(&from.select).chain(joined);
-        tables.try_for_each(|table| match &**table {
+        clauses::tables(from).try_for_each(|(table, _)| match table {
             SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) => self.table(name),
             SelectTable::Select { lateral: true, .. } => near("SELECT"),
             SelectTable::Select { .. } => Ok(()),

@@ -1,7 +1,7 @@
 //! SQLite's rules for the columns and constraints of a table.
 
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use turso_parser::ast::{
     ColumnConstraint, ColumnDefinition, Expr, Name, NamedTableConstraint, SortOrder, SortedColumn,
     TableConstraint, TypeSize,
@@ -60,8 +60,7 @@ impl Table<'_> {
             ColumnConstraint::Collate { collation_name } => expressions::collation(collation_name),
             // Without parentheses, a name is a string.
             ColumnConstraint::Default(value) if matches!(**value, Expr::Parenthesized(_)) => {
-                let mut constant = Constant(&column.col_name);
-                visit::expr(&mut value.clone(), &Scope::of(&EMPTY_SCHEMA), &mut constant)
+                check_constant(&mut value.clone(), &column.col_name)
             }
             _ => Ok(()),
         })
@@ -197,25 +196,20 @@ fn counts(is_rowid: bool) -> Result {
 }
 
 /// Checks the default value of a column.
-struct Constant<'a>(&'a Name);
-
-impl Visitor for Constant<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            Expr::Id(_)
-            | Expr::Qualified(..)
-            | Expr::DoublyQualified(..)
-            | Expr::Variable(_)
-            | Expr::Subquery(_)
-            | Expr::Exists(_)
-            | Expr::InSelect { .. }
-            | Expr::InTable { .. } => refuse(format!(
-                "default value of column [{}] is not constant",
-                self.0.as_str()
-            )),
-            _ => Ok(Descend::Yes),
-        }
-    }
+fn check_constant(value: &mut Expr, column: &Name) -> Result {
+    let scope = Scope::of(&EMPTY_SCHEMA);
+    visit::exprs(value, &scope, Mode::SYNTAX, |expr, _| match expr {
+        Expr::Id(_)
+        | Expr::Qualified(..)
+        | Expr::DoublyQualified(..)
+        | Expr::Variable(_)
+        | Expr::Subquery(_)
+        | Expr::Exists(_)
+        | Expr::InSelect { .. }
+        | Expr::InTable { .. } => refuse(format!(
+            "default value of column [{}] is not constant",
+            column.as_str()
+        )),
+        _ => Ok(Descend::Yes),
+    })
 }

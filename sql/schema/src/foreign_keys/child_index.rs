@@ -16,7 +16,9 @@
 use std::num::NonZero;
 use std::sync::Arc;
 
-use ferrolite_sql_bytecode::instructions::{add_cursor, copy, index_of, numbered, table_of};
+use ferrolite_sql_bytecode::instructions::{
+    add_cursor, copy, if_null, index_of, numbered, table_of,
+};
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::{
     address, allocate, append, at, goto, insert_before, replace, target,
@@ -198,10 +200,7 @@ impl Scan {
         };
         append(program, [open]);
         for (&(src_reg, _), dst_reg) in key.iter().zip(start_reg..) {
-            let skip = Insn::IsNull {
-                reg: src_reg,
-                target_pc: end,
-            };
+            let skip = if_null(src_reg, end);
             append(program, [skip, copy(src_reg, dst_reg, 1)]);
         }
         let convert = Insn::Affinity {

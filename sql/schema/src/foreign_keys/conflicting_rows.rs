@@ -12,7 +12,8 @@
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
 use turso_parser::ast::{Expr, InsertBody, Name, Stmt, TriggerCmd};
@@ -104,27 +105,18 @@ fn given(table: &BTreeTable, column: &str) -> String {
 
 /// Returns an expression with the table's columns replaced by those of NEW.
 fn of_new(table: &BTreeTable, expr: &Expr) -> Result<String> {
-    struct New<'t>(&'t BTreeTable);
-
-    impl Visitor for New<'_> {
-        const NEEDS_NAMES: bool = false;
-
-        fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-            let (Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name)) = &*expr else {
-                return Ok(Descend::Yes);
-            };
-            let name = name.as_str();
-            if self.0.get_column(name).is_some() || is_rowid(name) {
-                *expr =
-                    Expr::Qualified(Name::exact("NEW".to_owned()), Name::exact(name.to_owned()));
-            }
-            Ok(Descend::No)
-        }
-    }
-
     let mut expr = expr.clone();
     let scope = Scope::of(&ferrolite_sql_syntax::ast::scope::EMPTY_SCHEMA);
-    visit::expr(&mut expr, &scope, &mut New(table))?;
+    visit::exprs(&mut expr, &scope, Mode::SYNTAX, |expr, _| {
+        let (Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name)) = &*expr else {
+            return Ok(Descend::Yes);
+        };
+        let name = name.as_str();
+        if table.get_column(name).is_some() || is_rowid(name) {
+            *expr = build::qualified("NEW", name);
+        }
+        Ok(Descend::No)
+    })?;
     Ok(expr.to_string())
 }
 

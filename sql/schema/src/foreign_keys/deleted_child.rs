@@ -12,7 +12,7 @@
 //! The lookup is corrected in the program. For a generated key it is skipped, so the count remains too high, and the
 //! session counts the orphans at COMMIT.
 
-use ferrolite_sql_bytecode::instructions::{at_mut, numbered, table_of};
+use ferrolite_sql_bytecode::instructions::{at_mut, numbered, read_column, set_null, table_of};
 use ferrolite_sql_bytecode::programs::{at, replace};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{InsertFlags, Insn, PreparedProgram};
@@ -116,16 +116,10 @@ fn correct_read(program: &mut PreparedProgram, address: usize) -> Result {
         return Ok(());
     };
     let read = match table.columns().get(column) {
-        Some(declared) if !declared.is_generated() => Insn::Column {
-            cursor_id,
-            column: table.logical_to_physical_column(column),
-            dest,
-            default: None,
-        },
-        _ => Insn::Null {
-            dest,
-            dest_end: None,
-        },
+        Some(declared) if !declared.is_generated() => {
+            read_column(cursor_id, table.logical_to_physical_column(column), dest)
+        }
+        _ => set_null(dest),
     };
     replace(program, address, read).map(drop)
 }

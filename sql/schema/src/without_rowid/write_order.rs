@@ -15,7 +15,7 @@
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::instructions::{
-    add_cursor, copy, index_of, narrow, numbered, table_of,
+    add_cursor, copy, index_of, narrow, numbered, read_column, table_of,
 };
 use ferrolite_sql_bytecode::programs::{self, allocate, append, at, goto, replace, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
@@ -320,11 +320,9 @@ impl Sorter {
     /// Appends the instructions that add the row with the rowid in [`rowid`](Self::rowid).
     fn append_insert(&self, program: &mut PreparedProgram, visit: &Visit) {
         let reads = self.key.iter().zip(self.fields..);
-        let reads = reads.map(|(column, dest)| Insn::Column {
-            cursor_id: visit.cursor,
-            column: visit.table.logical_to_physical_column(column.pos_in_table),
-            dest,
-            default: None,
+        let reads = reads.map(|(column, dest)| {
+            let column = visit.table.logical_to_physical_column(column.pos_in_table);
+            read_column(visit.cursor, column, dest)
         });
         let insert = [
             Insn::MakeRecord {
@@ -364,12 +362,8 @@ impl Sorter {
                 pseudo_cursor: self.reader,
             },
         ];
-        let reads = (0..=self.key.len()).map(|column| Insn::Column {
-            cursor_id: self.reader,
-            column,
-            dest: self.fields + column,
-            default: None,
-        });
+        let reads = (0..=self.key.len())
+            .map(|column| read_column(self.reader, column, self.fields + column));
         append(program, step.into_iter().chain(reads));
         (advance, fetch)
     }

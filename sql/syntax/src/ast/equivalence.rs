@@ -3,6 +3,7 @@
 use turso_parser::ast::{Expr, Literal, Name, OneSelect, Operator, ResultColumn};
 
 use super::aggregates::contents;
+use super::clauses;
 use super::properties::without_collation;
 use super::row_values::unwrapped;
 use super::scope::aliased_in;
@@ -120,12 +121,7 @@ pub fn negated(operator: Operator) -> Option<Operator> {
 
 /// Whether two terms of a query's GROUP BY may be the same expression.
 pub fn may_repeat_group_term(query: &OneSelect) -> bool {
-    let OneSelect::Select {
-        columns,
-        group_by: Some(group_by),
-        ..
-    } = query
-    else {
+    let (columns, Some(group_by)) = (clauses::columns(query), clauses::group_by(query)) else {
         return false;
     };
     let mut earlier: Vec<&Expr> = Vec::new();

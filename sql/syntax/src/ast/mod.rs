@@ -2,6 +2,7 @@
 
 pub mod aggregates;
 pub mod chains;
+pub mod clauses;
 pub mod definitions;
 pub mod description;
 pub mod equivalence;

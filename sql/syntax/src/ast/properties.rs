@@ -15,7 +15,8 @@ use super::aggregates::contents;
 use super::patterns::is_one_of;
 use super::scope::Scope;
 use super::visit::{self, Descend, Result, Visitor};
-use super::{chains, from_clause};
+use super::{chains, clauses, from_clause};
+use crate::edits::build;
 
 /// The join operator that fixes the join order.
 pub const CROSS: JoinOperator =
@@ -306,11 +307,7 @@ pub fn bracketed(expr: Expr) -> Box<Expr> {
 /// Returns the tables of a FROM clause as a list, each with its join to the tables on its left. The first has no
 /// constraint.
 pub fn flatten_joins(from: FromClause) -> Vec<JoinedSelectTable> {
-    let first = JoinedSelectTable {
-        operator: JoinOperator::Comma,
-        table: from.select,
-        constraint: None,
-    };
+    let first = build::join(JoinOperator::Comma, from.select);
     std::iter::once(first).chain(from.joins).collect()
 }
 
@@ -375,19 +372,12 @@ pub fn alone(select: OneSelect) -> Select {
 
 /// Builds `SELECT columns FROM from`.
 pub fn plain(columns: Vec<ResultColumn>, from: Option<FromClause>) -> OneSelect {
-    OneSelect::Select {
-        distinctness: None,
-        columns,
-        from,
-        where_clause: None,
-        group_by: None,
-        window_clause: Vec::new(),
-    }
+    build::filtered(columns, from, None)
 }
 
 /// Builds `SELECT expr`.
 pub fn select_value(expr: Expr) -> Select {
-    alone(plain(vec![ResultColumn::Expr(Box::new(expr), None)], None))
+    build::select([expr], None, None)
 }
 
 /// Builds a FROM clause from a list of tables.
@@ -451,7 +441,7 @@ pub fn each(one: &mut OneSelect, act: &mut dyn FnMut(&mut Expr, Clause) -> Resul
 
 /// Whether the result of a query's first arm has a `*`.
 pub fn has_star(query: &Select) -> bool {
-    matches!(&query.body.select, OneSelect::Select { columns, .. } if contents::has_star(columns))
+    contents::has_star(clauses::columns(&query.body.select))
 }
 
 /// Returns the terms of PARTITION BY and ORDER BY in a WINDOW clause.
@@ -489,10 +479,7 @@ pub fn conditions(
 
 /// Returns the conjuncts of WHERE and of every ON. Returns `None` if USING or NATURAL adds implicit conditions.
 pub fn all_parts<'e>(from: &'e FromClause, condition: Option<&'e Expr>) -> Option<Vec<&'e Expr>> {
-    let mut found = Vec::new();
-    if let Some(condition) = condition {
-        parts(condition, &mut found);
-    }
+    let mut found = condition.map(conjuncts).unwrap_or_default();
     for join in &from.joins {
         match &join.constraint {
             Some(JoinConstraint::Using(_)) => return None,
@@ -516,6 +503,13 @@ pub fn known(from: &FromClause, condition: Option<&Expr>) -> Vec<Expr> {
         parts(condition, &mut known);
     }
     known.into_iter().cloned().collect()
+}
+
+/// Returns the conjuncts of a condition, without their parentheses.
+pub fn conjuncts(condition: &Expr) -> Vec<&Expr> {
+    let mut found = Vec::new();
+    parts(condition, &mut found);
+    found
 }
 
 /// Appends the conjuncts of a condition to `all`.
@@ -542,10 +536,7 @@ pub fn sides(condition: &Expr) -> Option<(&Expr, &Expr)> {
 
 /// Builds `SELECT * FROM table`.
 pub fn all_of(table: SelectTable) -> Select {
-    let from = FromClause {
-        select: Box::new(table),
-        joins: Vec::new(),
-    };
+    let from = build::from_table(table);
     alone(plain(vec![ResultColumn::Star], Some(from)))
 }
 

@@ -383,8 +383,7 @@ impl<'a> Scope<'a> {
     /// Returns the result columns of each arm of a query that appears in this scope.
     pub fn arms(&self, select: &Select) -> Vec<Rc<[Output]>> {
         let inner = Scope::for_query(select, self);
-        let others = select.body.compounds.iter().map(|arm| &arm.select);
-        let arms = std::iter::once(&select.body.select).chain(others);
+        let arms = super::clauses::arms(select);
         arms.map(|arm| inner.arm(arm)).collect()
     }
 

@@ -76,10 +76,7 @@ impl Visitor for TableReferences {
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &select.with {
-            scope.declare(with);
-        }
+        let scope = Scope::for_cte_names(select, outer);
         for from in from_clause::froms(select) {
             self.note_tables(from, &scope);
         }

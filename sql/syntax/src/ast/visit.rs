@@ -9,7 +9,7 @@ use turso_parser::ast::{Expr, Select, Stmt, Window};
 use super::scope::Scope;
 use walk::Walk;
 
-pub use closures::{all_exprs, any, exprs, selects, selects_done};
+pub use closures::{all_exprs, any, exprs, selects, selects_done, substitute};
 pub use walk::{Mode, Node};
 
 pub type Result<T = ()> = std::result::Result<T, LimboError>;

@@ -7,9 +7,8 @@
 use std::cell::Cell;
 
 use ferrolite_sql_runtime::budget;
-use limbo_core::LimboError;
 
-use super::visit::Result;
+use super::visit::{Result, refuse};
 
 #[derive(Clone, Copy)]
 struct WorkLimit {
@@ -55,9 +54,7 @@ pub fn limited<T>(steps: u64, act: impl FnOnce() -> T) -> T {
 pub fn step() -> Result {
     let mut effort = LIMIT.get();
     let Some(remaining) = effort.remaining.checked_sub(1) else {
-        return Err(LimboError::ParseError(
-            "statement is too complex to compile".to_owned(),
-        ));
+        return refuse("statement is too complex to compile");
     };
     effort.remaining = remaining;
     LIMIT.set(effort);

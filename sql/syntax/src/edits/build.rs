@@ -1,8 +1,8 @@
 //! Builders for the expressions, tables and queries that rules add.
 
 use turso_parser::ast::{
-    As, Expr, FromClause, IndexedColumn, JoinOperator, JoinedSelectTable, Literal, Name, OneSelect,
-    Operator, QualifiedName, ResultColumn, Select, SelectTable,
+    As, Expr, FromClause, IndexedColumn, JoinOperator, JoinedSelectTable, Limit, Literal, Name,
+    OneSelect, Operator, QualifiedName, ResultColumn, Select, SelectTable, SortOrder, SortedColumn,
 };
 
 use crate::ast::properties;
@@ -44,10 +44,10 @@ pub fn from_target(target: SelectTable, others: Option<FromClause>) -> FromClaus
 }
 
 /// Returns a join without ON or USING.
-pub fn join(operator: JoinOperator, table: Box<SelectTable>) -> JoinedSelectTable {
+pub fn join(operator: JoinOperator, table: impl Into<Box<SelectTable>>) -> JoinedSelectTable {
     JoinedSelectTable {
         operator,
-        table,
+        table: table.into(),
         constraint: None,
     }
 }
@@ -83,9 +83,35 @@ pub fn select(
     from: Option<FromClause>,
     condition: Option<Box<Expr>>,
 ) -> Select {
-    let unnamed = |value| ResultColumn::Expr(Box::new(value), None);
-    let columns = values.into_iter().map(unnamed).collect();
+    let columns = values.into_iter().map(shown).collect();
     properties::alone(filtered(columns, from, condition))
+}
+
+/// Returns `SELECT value FROM table`.
+pub fn select_from(value: Expr, table: SelectTable) -> Select {
+    select([value], Some(from_table(table)), None)
+}
+
+/// Returns a result column without an alias.
+pub fn shown(value: Expr) -> ResultColumn {
+    ResultColumn::Expr(Box::new(value), None)
+}
+
+/// Returns a term of ORDER BY without NULLS FIRST or NULLS LAST.
+pub fn sorted(expr: impl Into<Box<Expr>>, order: Option<SortOrder>) -> SortedColumn {
+    SortedColumn {
+        expr: expr.into(),
+        order,
+        nulls: None,
+    }
+}
+
+/// Returns a LIMIT without OFFSET.
+pub fn limit(count: impl Into<Box<Expr>>) -> Limit {
+    Limit {
+        expr: count.into(),
+        offset: None,
+    }
 }
 
 /// Returns `(SELECT value)`.
@@ -102,16 +128,19 @@ pub fn listed(col_name: Name) -> IndexedColumn {
     }
 }
 
+/// Returns the name that has exactly this text.
+pub fn name(text: &str) -> Name {
+    Name::exact(text.to_owned())
+}
+
 /// Returns `table.column`.
 pub fn qualified(table: &str, column: &str) -> Expr {
-    let [table, column] = [table, column].map(|it| Name::exact(it.to_owned()));
-    Expr::Qualified(table, column)
+    Expr::Qualified(name(table), name(column))
 }
 
 /// Returns `database.name`.
 pub fn full_name(database: &str, name: &str) -> QualifiedName {
-    let [database, name] = [database, name].map(|it| Name::exact(it.to_owned()));
-    QualifiedName::fullname(database, name)
+    QualifiedName::fullname(self::name(database), self::name(name))
 }
 
 /// Returns a numeric literal.

@@ -288,11 +288,7 @@ fn group_order(group: &mut GroupBy, order_by: &[SortedColumn]) -> Result<Vec<Sor
         if Contents::of(expr)?.subquery {
             return Ok(Vec::new());
         }
-        terms.push(SortedColumn {
-            expr: expr.clone(),
-            order: sorted.order,
-            nulls: None,
-        });
+        terms.push(build::sorted(expr.clone(), sorted.order));
     }
     Ok(terms)
 }

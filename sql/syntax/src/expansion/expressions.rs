@@ -8,8 +8,8 @@ use turso_parser::ast::{
 
 use super::queries::Sources;
 use super::{COMMAND, Measure, Size, SizeScope};
-use crate::ast::patterns;
 use crate::ast::visit::Result;
+use crate::ast::{clauses, patterns};
 
 impl Measure<'_> {
     pub(super) fn each<'e>(
@@ -142,10 +142,7 @@ impl Measure<'_> {
         columns: &[ResultColumn],
         scope: &SizeScope<'_>,
     ) -> Result<Size> {
-        let shown = columns.iter().filter_map(|column| match column {
-            ResultColumn::Expr(expr, _) => Some(&**expr),
-            ResultColumn::Star | ResultColumn::TableStar(_) => None,
-        });
+        let shown = columns.iter().filter_map(clauses::column);
         self.each(shown, scope)
     }
 

@@ -16,6 +16,7 @@ use limbo_core::LimboError;
 
 use super::balance_and_or::EditedText;
 use crate::ast::patterns::is_one_of;
+use crate::ast::visit::refuse;
 
 /// Reserved keywords that cannot end an expression.
 const BEFORE_NAMES: &[&str] = &[
@@ -197,8 +198,7 @@ pub fn with_quotes(sql: &str) -> Result<Option<EditedText>, LimboError> {
         if rest.starts_with('[') {
             let is_closed = end == start + word.len() + 2;
             if !is_closed {
-                let message = format!("unrecognized token: \"{rest}\"");
-                return Err(LimboError::ParseError(message));
+                return refuse(format!("unrecognized token: \"{rest}\""));
             }
             if position.may_misread(word) && types != Types::In(position.enclosing.len()) {
                 changed.push(sql.get(done..start).unwrap_or_default(), start);

@@ -14,6 +14,7 @@
 
 use ferrolite_sql_syntax::ast::aggregates::contents::{self, Shape};
 use ferrolite_sql_syntax::ast::aggregates::ownership::{Query, Role};
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Descend, Result};
 use ferrolite_sql_syntax::edits::result_columns::{show_each, spell_out};
@@ -64,15 +65,10 @@ fn choose(
 
 /// Returns the terms of GROUP BY, with expressions in place of positions and aliases.
 pub(super) fn group_terms(one: &OneSelect, scope: &Scope<'_>) -> Vec<Expr> {
-    let OneSelect::Select {
-        columns,
-        group_by: Some(group),
-        ..
-    } = one
-    else {
+    let (columns, Some(group)) = (clauses::columns(one), clauses::group_by(one)) else {
         return Vec::new();
     };
-    let mut columns = columns.clone();
+    let mut columns = columns.to_vec();
     show_each(&mut columns, scope);
     let mut terms: Vec<Expr> = group.exprs.iter().map(|term| (**term).clone()).collect();
     for term in &mut terms {

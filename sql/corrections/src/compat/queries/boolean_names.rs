@@ -11,7 +11,7 @@ use ferrolite_sql_syntax::ast::naming::{self, written};
 use ferrolite_sql_syntax::ast::patterns::{boolean_word, is_boolean_word};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Mode, Node, Result};
-use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::ast::{clauses, from_clause, properties};
 use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_syntax::edits::nesting::nest_with;
 use turso_parser::ast::{
@@ -95,12 +95,8 @@ pub(crate) fn rename_inside(node: &mut impl Node, outer: &Scope<'_>) -> Result {
 /// Whether a rule has nested a query in this one, which reads such a column by its name. No client can write that
 /// name without quotes.
 fn is_renaming(query: &Select) -> bool {
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        ..
-    } = &query.body.select
-    else {
+    let arm = &query.body.select;
+    let (columns, Some(from)) = (clauses::columns(arm), clauses::from(arm)) else {
         return false;
     };
     let reads_word = |column: &ResultColumn| {

@@ -14,7 +14,7 @@
 
 use ferrolite_sql_syntax::ast::scope::{self, ResolvedColumn, Scope, is_rowid};
 use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
-use ferrolite_sql_syntax::ast::{patterns, properties};
+use ferrolite_sql_syntax::ast::{clauses, patterns, properties};
 use ferrolite_sql_syntax::edits::build;
 use turso_parser::ast::{
     Expr, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, Stmt, UnaryOperator,
@@ -67,11 +67,7 @@ fn each_term(query: &mut Select, mut act: impl FnMut(&mut Expr)) {
         act(without_collation(&mut term.expr));
     }
     for arm in properties::members(query) {
-        if let OneSelect::Select {
-            group_by: Some(group_by),
-            ..
-        } = arm
-        {
+        if let Some(group_by) = clauses::group_by_mut(arm) {
             for term in &mut group_by.exprs {
                 act(without_collation(term));
             }

@@ -25,16 +25,12 @@ pub(crate) fn may_apply(expr: &Expr) -> bool {
     contents::call(expr).is_some_and(|(name, ..)| functions::added_aggregate(name).is_some())
 }
 
-fn is_packed(arguments: &[Box<Expr>]) -> bool {
-    matches!(arguments, [only] if contents::call(only).is_some_and(|it| it.0 == packed::FUNCTION))
-}
-
 impl Visitor for AggregateArguments {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
         // WITHIN GROUP selects an aggregate of the engine.
-        if matches!(expr, Expr::FunctionCall { args, within_group, .. } if is_packed(args) || !within_group.is_empty())
+        if matches!(expr, Expr::FunctionCall { args, within_group, .. } if contents::is_packed(args) || !within_group.is_empty())
         {
             return Ok(Descend::Yes);
         }

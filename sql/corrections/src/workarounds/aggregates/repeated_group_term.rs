@@ -11,7 +11,8 @@
 use ferrolite_sql_syntax::ast::equivalence::may_repeat_group_term;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
-use turso_parser::ast::{Expr, FunctionTail, Name, SortedColumn, Stmt};
+use ferrolite_sql_syntax::edits::build;
+use turso_parser::ast::{Expr, FunctionTail, Name, Stmt};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     visit::selects(stmt, scope, Mode::SYNTAX, |select, _| {
@@ -26,11 +27,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
                     over_clause: None,
                 },
             };
-            select.order_by.push(SortedColumn {
-                expr: Box::new(count),
-                order: None,
-                nulls: None,
-            });
+            select.order_by.push(build::sorted(count, None));
         }
         Ok(())
     })

@@ -251,8 +251,7 @@ fn is_outermost(source: &Source, from: &FromClause, scope: &Scope<'_>) -> bool {
 
 /// Whether a conjunct compares a column of a table by `=` or IS with something other than a column of the same query.
 fn is_equated_with_outer(source: &Source, condition: &Expr, scope: &Scope<'_>) -> bool {
-    let mut terms = Vec::new();
-    properties::parts(condition, &mut terms);
+    let terms = properties::conjuncts(condition);
     terms.into_iter().any(|term| match term {
         Expr::Binary(left, Operator::Equals | Operator::Is, right) => {
             match [left, right].map(|it| scope.column(it).filter(|it| it.depth == 0)) {

@@ -18,7 +18,7 @@ use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::edits::build;
-use turso_parser::ast::{Limit, Materialized, Name, OneSelect, Select, Stmt, With};
+use turso_parser::ast::{Materialized, Name, OneSelect, Select, Stmt, With};
 
 use super::{Target, cte_scope, is_correlated};
 
@@ -92,10 +92,7 @@ fn may_seem_correlated(query: &mut Select, scope: &Scope<'_>) -> Result<bool> {
 /// Builds `SELECT * FROM (query) LIMIT limit`, which no optimization flattens.
 pub(super) fn limited(select: Select, limit: i64) -> Select {
     let mut all = all_of(build::derived(select, None));
-    all.limit = Some(Limit {
-        expr: Box::new(build::number(limit)),
-        offset: None,
-    });
+    all.limit = Some(build::limit(build::number(limit)));
     all
 }
 

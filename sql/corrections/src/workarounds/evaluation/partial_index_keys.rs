@@ -7,7 +7,7 @@
 //! The engine evaluates the condition, builds the key, and tests the condition only before it inserts the key. The edited program also tests
 //! it before each call in the key that can fail.
 
-use ferrolite_sql_bytecode::instructions::{index_of, numbered};
+use ferrolite_sql_bytecode::instructions::{if_false, index_of, numbered};
 use ferrolite_sql_bytecode::operands::expression_output;
 use ferrolite_sql_bytecode::programs::{self, at, instructions, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
@@ -22,11 +22,7 @@ pub(crate) fn applies(program: &PreparedProgram) -> bool {
 
 pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     for (call, reg) in calls(program).collect::<Vec<_>>() {
-        let skip = Insn::IfNot {
-            reg,
-            target_pc: target(call + 1),
-            jump_if_null: true,
-        };
+        let skip = if_false(reg, target(call + 1));
         programs::insert_before(program, call, [skip])?;
     }
     Ok(Recognition::Complete)

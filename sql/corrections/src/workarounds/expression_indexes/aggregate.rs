@@ -16,7 +16,7 @@ use ferrolite_sql_syntax::ast::equivalence::{column, operands};
 use ferrolite_sql_syntax::ast::row_values::core;
 use ferrolite_sql_syntax::ast::scope::{Scope, aliased_in};
 use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
-use ferrolite_sql_syntax::ast::{json, properties};
+use ferrolite_sql_syntax::ast::{clauses, json, properties};
 use ferrolite_sql_syntax::edits::build;
 use turso_parser::ast::{
     Expr, GroupBy, OneSelect, Operator, ResultColumn, Select, SortedColumn, Stmt,
@@ -107,10 +107,7 @@ fn result_column<'c>(
 
 /// Returns the result columns whose positions are known.
 fn before_stars(columns: &[ResultColumn]) -> impl Iterator<Item = &Expr> {
-    columns.iter().map_while(|column| match column {
-        ResultColumn::Expr(expr, _) => Some(&**expr),
-        ResultColumn::Star | ResultColumn::TableStar(_) => None,
-    })
+    columns.iter().map_while(clauses::column)
 }
 
 /// Replaces the terms of a compound query's ORDER BY that repeat a result expression with its position. They would no

@@ -12,8 +12,7 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use ferrolite_sql_bytecode::instructions::narrow;
-use ferrolite_sql_bytecode::instructions::{add_cursor, index_of, numbered};
+use ferrolite_sql_bytecode::instructions::{add_cursor, index_of, narrow, numbered, read_column};
 use ferrolite_sql_bytecode::programs::{self, goto, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{CursorType, InsertFlags, Insn, PreparedProgram};
@@ -210,12 +209,7 @@ fn copy_index(program: &mut PreparedProgram, side: &Side) -> Result<Insn> {
         },
     ];
     let entry = target(start + block.len());
-    block.extend((0..columns).map(|column| Insn::Column {
-        cursor_id: source,
-        column,
-        dest: values + column,
-        default: None,
-    }));
+    block.extend((0..columns).map(|column| read_column(source, column, values + column)));
     block.extend([
         Insn::IdxRowId {
             cursor_id: source,

@@ -19,12 +19,12 @@ use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_syntax::ast::equivalence::{column, operands};
 use ferrolite_sql_syntax::ast::equivalence::{is_same, negated};
 use ferrolite_sql_syntax::ast::from_clause::{self, update_from};
-use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::row_values::{core, unwrapped};
 use ferrolite_sql_syntax::ast::scope::{Origin, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::{clauses, properties};
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, OneSelect, Operator, ResultColumn, Select, SelectTable, Stmt,
+    Expr, FromClause, JoinConstraint, Operator, ResultColumn, Select, SelectTable, Stmt,
 };
 
 use super::{Keys, disguise};
@@ -211,10 +211,7 @@ fn aliased<'s>(operand: &Expr, scope: &'s Scope<'_>) -> Option<&'s Expr> {
 
 /// Returns the result expressions of a query's first arm, with their names.
 fn results(select: &Select) -> impl Iterator<Item = (&Expr, Option<&str>)> {
-    let columns = match &select.body.select {
-        OneSelect::Select { columns, .. } => columns.as_slice(),
-        OneSelect::Values(_) => &[],
-    };
+    let columns = clauses::columns(&select.body.select);
     columns.iter().filter_map(|column| match column {
         ResultColumn::Expr(expr, alias) => {
             Some((&**expr, alias.as_ref().map(|it| it.name().as_str())))

@@ -16,7 +16,7 @@ use ferrolite_sql_syntax::ast::scope::affinity::compares_like;
 use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_syntax::edits::nesting::nest;
-use turso_parser::ast::{CompoundOperator, Expr, Select, SelectBody, SortedColumn, Stmt};
+use turso_parser::ast::{CompoundOperator, Expr, Select, SelectBody, Stmt};
 
 /// Whether the expression is an IN whose query has an EXCEPT, or a UNION and LIMIT, and no ORDER BY.
 pub(crate) fn may_apply(expr: &Expr) -> bool {
@@ -61,11 +61,7 @@ fn separate(query: &mut Select) {
         return;
     };
     if last + 1 == compounds.len() {
-        query.order_by.push(SortedColumn {
-            expr: Box::new(build::number(1)),
-            order: None,
-            nulls: None,
-        });
+        query.order_by.push(build::sorted(build::number(1), None));
         return;
     }
     let mut first = properties::alone(select.clone());

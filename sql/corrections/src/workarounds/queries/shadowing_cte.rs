@@ -43,10 +43,7 @@ impl Visitor for Rename {
     const NEEDS_CTE_NAMES: bool = true;
 
     fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &query.with {
-            scope.declare(with);
-        }
+        let scope = Scope::for_cte_names(query, outer);
         if scope.is_defined(self.old.as_str()) {
             return Ok(());
         }

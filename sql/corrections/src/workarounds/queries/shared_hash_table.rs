@@ -13,7 +13,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::instructions::{numbered, set_null};
 use ferrolite_sql_bytecode::programs::{self, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
@@ -141,10 +141,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
             target_pc: target(start),
             return_reg,
         };
-        let clear = Insn::Null {
-            dest: return_reg,
-            dest_end: None,
-        };
+        let clear = set_null(return_reg);
         programs::insert_before(program, probe, [call, clear])?;
     }
     Ok(Recognition::Complete)

@@ -15,7 +15,7 @@ use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::scope::affinity::{compares_like, with_affinity};
 use ferrolite_sql_syntax::ast::scope::collation::like_column;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{patterns, properties};
+use ferrolite_sql_syntax::ast::{clauses, patterns, properties};
 use ferrolite_sql_syntax::edits::nesting::nest_with;
 use turso_parser::ast::{CreateTableBody, Expr, OneSelect, ResultColumn, Select, Stmt};
 
@@ -33,30 +33,27 @@ fn subquery_columns(query: &Select) -> impl Iterator<Item = Option<usize>> {
     let is_typed = |value: &Expr| {
         is_subquery(core(value)) || is_compound(query) && matches!(value, Expr::MergedColumn(_))
     };
-    let others = query.body.compounds.iter().map(|it| &it.select);
-    std::iter::once(&query.body.select)
-        .chain(others)
-        .flat_map(move |arm| {
-            let (columns, rows) = match arm {
-                OneSelect::Select { columns, .. } => (columns.as_slice(), [].as_slice()),
-                OneSelect::Values(rows) => ([].as_slice(), rows.as_slice()),
-            };
-            let results = columns
-                .iter()
-                .enumerate()
-                .filter_map(move |(at, it)| match it {
-                    ResultColumn::Expr(expr, _) if is_typed(expr) => {
-                        Some((!has_star(columns)).then_some(at))
-                    }
-                    _ => None,
-                });
-            let values = rows.iter().flat_map(|row| row.iter().enumerate());
-            results.chain(
-                values
-                    .filter(move |(_, it)| is_typed(it))
-                    .map(|(at, _)| Some(at)),
-            )
-        })
+    clauses::arms(query).flat_map(move |arm| {
+        let (columns, rows) = match arm {
+            OneSelect::Select { columns, .. } => (columns.as_slice(), [].as_slice()),
+            OneSelect::Values(rows) => ([].as_slice(), rows.as_slice()),
+        };
+        let results = columns
+            .iter()
+            .enumerate()
+            .filter_map(move |(at, it)| match it {
+                ResultColumn::Expr(expr, _) if is_typed(expr) => {
+                    Some((!has_star(columns)).then_some(at))
+                }
+                _ => None,
+            });
+        let values = rows.iter().flat_map(|row| row.iter().enumerate());
+        results.chain(
+            values
+                .filter(move |(_, it)| is_typed(it))
+                .map(|(at, _)| Some(at)),
+        )
+    })
 }
 
 /// Sets the affinities of a table's columns from outside, where its own result cannot do so: the engine assumes that

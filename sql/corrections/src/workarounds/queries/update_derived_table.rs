@@ -217,8 +217,7 @@ fn is_searched(
     around: &Scope<'_>,
 ) -> Result<bool> {
     let scope = Scope::for_from(Some(from), around);
-    let mut terms = Vec::new();
-    properties::parts(condition, &mut terms);
+    let terms = properties::conjuncts(condition);
     let sides = terms.into_iter().filter_map(|term| match term {
         Expr::Binary(left, operator, right) if *operator == by => Some((&**left, &**right)),
         _ => None,

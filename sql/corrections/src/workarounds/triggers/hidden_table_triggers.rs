@@ -9,7 +9,7 @@
 //! The engine deletes every row of the temporary schema table that has the table's name. The compiled program is edited
 //! to skip those of such triggers. The engine still removes them from its in-memory schema, which is then reloaded.
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::instructions::{numbered, read_column};
 use ferrolite_sql_bytecode::programs::{self, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
@@ -69,12 +69,7 @@ pub(crate) fn edit(program: &mut PreparedProgram, triggers: &[String]) -> Result
         programs::allocate(program, 1),
         programs::allocate(program, 1),
     );
-    let read = |column| Insn::Column {
-        cursor_id,
-        column,
-        dest: lhs,
-        default: None,
-    };
+    let read = |column| read_column(cursor_id, column, lhs);
     let text = |value: &str| Insn::String8 {
         value: value.to_owned(),
         dest: rhs,

@@ -15,7 +15,9 @@ use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use ferrolite_sql_bytecode::instructions::{halt, index_of, integer, numbered, table_of};
+use ferrolite_sql_bytecode::instructions::{
+    halt, if_false, index_of, integer, numbered, set_null, table_of,
+};
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::{address, at, goto, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram};
@@ -268,10 +270,7 @@ fn delete_first(editor: &mut Editor<'_>, rowid: &Deletion<'_>, all: &[Deletion<'
             target_pc: target(rowid.seek - 1),
             return_reg,
         };
-        let forget = Insn::Null {
-            dest: return_reg,
-            dest_end: None,
-        };
+        let forget = set_null(return_reg);
         editor.before(other.seek, [enter, forget]);
     }
 }
@@ -401,11 +400,7 @@ fn recheck_keys(editor: &mut Editor<'_>, deletion: &Deletion<'_>) -> Result {
             block.push(violation(program, deletion.cursor, Some(cursor_id)));
         }
         block.push(entry.clone());
-        let skip = Insn::IfNot {
-            reg: has_entry,
-            target_pc: target(editor.end() + 1 + block.len()),
-            jump_if_null: true,
-        };
+        let skip = if_false(has_entry, target(editor.end() + 1 + block.len()));
         editor.before(insert, [skip].into_iter().chain(block));
     }
     Ok(())

@@ -12,10 +12,8 @@
 use ferrolite_sql_syntax::ast::from_clause::{self, update_from};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{patterns, properties};
-use turso_parser::ast::{
-    As, Expr, FromClause, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt,
-};
+use ferrolite_sql_syntax::ast::{clauses, patterns, properties};
+use turso_parser::ast::{As, Expr, FromClause, Name, ResultColumn, Select, SelectTable, Stmt};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, rows: &Scope<'_>) -> Result {
     let target = patterns::target(stmt).and_then(|it| alias(&it.name));
@@ -75,10 +73,7 @@ impl Visitor for TableNames<'_> {
         self.renamed.pop();
         from_clause::froms(select).for_each(rename_tables);
         for member in properties::members(select) {
-            let OneSelect::Select { columns, .. } = member else {
-                continue;
-            };
-            for column in columns {
+            for column in clauses::columns_mut(member) {
                 if let ResultColumn::TableStar(table) = column
                     && let Some(alias) = alias(table)
                 {

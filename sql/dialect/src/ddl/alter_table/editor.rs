@@ -16,7 +16,6 @@ use ferrolite_sql_schema::temporary_tables::find_table;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Schema};
 use limbo_core::{Connection, Dialect as _, LimboError, Statement};
-use turso_parser::ast::{Name, QualifiedName};
 
 use super::{Alteration, Result};
 use crate::Dialect;
@@ -56,13 +55,7 @@ impl Schemas {
     }
 }
 
-/// Returns the name of a table or view, qualified with its database.
-pub(super) fn qualified(database: &str, name: &str) -> QualifiedName {
-    let [database, name] = [database, name].map(|it| Name::exact(it.to_owned()));
-    QualifiedName::fullname(database, name)
-}
-
-/// Returns the same as SQL.
+/// Returns the name of a table or view as SQL, qualified with its database.
 pub(super) fn quoted(row: &Row) -> String {
     format!("{}.{}", row.database(), literal::identifier(&row.name))
 }

@@ -12,7 +12,8 @@ use ferrolite_sql_schema::table_syntax;
 use ferrolite_sql_syntax::ast::patterns::is_boolean_word;
 use ferrolite_sql_syntax::ast::scope::{self, Reference, Relation, Scope, Source};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Visitor};
-use ferrolite_sql_syntax::ast::{equivalence, properties, row_values, triggers, upserts};
+use ferrolite_sql_syntax::ast::{clauses, equivalence, properties, row_values, triggers, upserts};
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_syntax::parser::definition;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{Schema, Table, is_system_table};
@@ -23,7 +24,7 @@ use turso_parser::ast::{
 };
 
 use super::Result;
-use super::editor::{Editor, Schemas, qualified};
+use super::editor::{Editor, Schemas};
 
 /// What a name means for the altered table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,13 +67,14 @@ pub(super) fn resolve(
     let schema = schemas.for_row(row);
     let owner = match &stmt {
         Stmt::CreateTrigger { tbl_name, .. } if tbl_name.namespace.is_some() => tbl_name.clone(),
-        _ => qualified(editor.database_of_table(row), &row.table),
+        _ => build::full_name(editor.database_of_table(row), &row.table),
     };
     let mut root = Scope::of(schema);
     let view = add_owner(&mut root, &stmt, &owner);
     let target = &editor.target;
+    let full_name = build::full_name(target.database(), &target.name);
     let mut resolver = Resolver {
-        table: temporary::table(schema, &qualified(target.database(), &target.name), false),
+        table: temporary::table(schema, &full_name, false),
         table_name: &target.name,
         renames_table,
         is_temporary: row.is_temporary,
@@ -144,10 +146,8 @@ fn add_owner(root: &mut Scope<'_>, stmt: &Stmt, owner: &QualifiedName) -> Option
 
 fn columns_of(schema: &Schema, view: &QualifiedName) -> Option<Source> {
     let mut scope = Scope::of(schema);
-    scope.add_from(&FromClause {
-        select: Box::new(SelectTable::Table(view.clone(), None, None)),
-        joins: Vec::new(),
-    });
+    let table = SelectTable::Table(view.clone(), None, None);
+    scope.add_from(&build::from_table(table));
     scope.sources.pop()
 }
 
@@ -349,8 +349,7 @@ impl Resolver<'_> {
     }
 
     fn using(&mut self, from: &FromClause, outer: &Scope<'_>) {
-        let mut scope = Scope::within(outer);
-        scope.add_from(from);
+        let scope = Scope::for_from(Some(from), outer);
         for join in &from.joins {
             let Some(JoinConstraint::Using(columns)) = &join.constraint else {
                 continue;
@@ -417,16 +416,14 @@ impl Resolver<'_> {
         select: &Select,
         outer: &Scope<'_>,
     ) {
-        let others = select.body.compounds.iter().map(|arm| &arm.select);
-        for arm in std::iter::once(&select.body.select).chain(others) {
+        for arm in clauses::arms(select) {
             let OneSelect::Select { columns, from, .. } = arm else {
                 continue;
             };
             if qualifier.is_none() && scope::aliased_in(columns, name.as_str()).is_some() {
                 break;
             }
-            let mut scope = Scope::within(outer);
-            from.iter().for_each(|from| scope.add_from(from));
+            let scope = Scope::for_from(from.as_ref(), outer);
             let found = scope.find(qualifier.map(Name::as_str), name.as_str());
             let is_shown = found.is_some_and(|found| {
                 columns.iter().any(|column| match column {
@@ -467,11 +464,8 @@ impl Visitor for Resolver<'_> {
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &select.with {
-            self.has_derived_tables = true;
-            scope.define(with);
-        }
+        self.has_derived_tables |= select.with.is_some();
+        let scope = Scope::for_query(select, outer);
         for arm in properties::members(select) {
             let OneSelect::Select { columns, from, .. } = arm else {
                 continue;

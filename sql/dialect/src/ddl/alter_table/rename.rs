@@ -8,6 +8,7 @@ use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::virtual_tables::{self, Hosted, loadable_text};
 use ferrolite_sql_schema::schema_rows::{Row, has_counters, nested, text_value};
 use ferrolite_sql_schema::sqlite_sequence;
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use ferrolite_sql_text::literal;
 use limbo_core::LimboError;
@@ -15,7 +16,7 @@ use limbo_core::schema::is_system_table;
 use turso_parser::ast::Name;
 
 use super::dependents::{self, Dependents, RENAME};
-use super::editor::{Editor, Schemas, qualified};
+use super::editor::{Editor, Schemas};
 use super::references::{self, Names, Role};
 use super::{Alteration, Change, Result, refuse};
 use crate::ddl::virtual_tables::existing_shadows;
@@ -74,7 +75,7 @@ fn shadow_tables(editor: &Editor<'_>, table: &Hosted, new: &str) -> Result {
         let suffix = shadow.name.rsplit('_').next().unwrap_or_default();
         let name = Name::exact(format!("{new}_{suffix}"));
         let alteration = Alteration {
-            table: qualified(database, &shadow.name),
+            table: build::full_name(database, &shadow.name),
             change: Change::RenameTable(name),
         };
         alteration.apply(&Editor::open(editor.client, &alteration)?)?;

@@ -7,10 +7,12 @@ use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::chains::chain;
+use ferrolite_sql_syntax::ast::clauses;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::properties::{self, CROSS, ExprProperties, alone, plain};
 use ferrolite_sql_syntax::ast::scope::{ROWID, ResolvedColumn, Scope, Source, aliased_in};
 use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::edits::build::{self, from_subquery, name, number, qualified, shown};
 use limbo_core::schema::{Index, IndexColumn};
 use turso_parser::ast::{
     As, Distinctness, Expr, Indexed, OneSelect, Operator, QualifiedName, ResultColumn, Select,
@@ -18,8 +20,6 @@ use turso_parser::ast::{
 };
 
 use super::Row;
-use crate::ast::build::{self, name, number, qualified, shown, subquery};
-use crate::ast::clauses;
 use crate::conditions::{compare, is_value, own_column};
 use crate::subqueries::columns::References;
 
@@ -154,10 +154,10 @@ impl<'a> Lookup<'a> {
             None => Indexed::NotIndexed,
         };
         let found = SelectTable::Table(table_name, Some(As::As(name(TABLE))), Some(indexed));
-        let mut from = subquery(query, Some(name(QUERY)));
+        let mut from = from_subquery(query, name(QUERY));
         from.joins.push(build::join(CROSS, found));
         let condition = chain(equalities.collect(), Operator::And).map(Box::new);
-        let join = build::select(vec![shown(qualified(TABLE, &rowid))], Some(from), condition);
+        let join = build::filtered(vec![shown(qualified(TABLE, &rowid))], Some(from), condition);
         let own = qualified(&self.source.name, &rowid);
         Some(Expr::in_select(own, false, alone(join)))
     }
@@ -203,7 +203,7 @@ fn is_unique_by(query: &Select, positions: &[usize]) -> bool {
             _ => term,
         };
         matches!(columns.get(at), Some(ResultColumn::Expr(shown, _)) if is_same(shown, term))
-            || *term == *number(at + 1)
+            || *term == number(at + 1)
     };
     let is_key = |term: &Expr| positions.iter().any(|at| is_at(term, *at));
     let is_grouped = clauses::group_by(one).is_some_and(|it| it.exprs.iter().all(|it| is_key(it)));
@@ -248,7 +248,7 @@ fn without_duplicates(query: Select, names: &[String]) -> Select {
         }),
     });
     let columns = values.chain(bytes).map(shown).collect();
-    let mut select = plain(columns, Some(subquery(query, Some(name(QUERY)))));
+    let mut select = plain(columns, Some(from_subquery(query, name(QUERY))));
     if let OneSelect::Select { distinctness, .. } = &mut select {
         *distinctness = Some(Distinctness::Distinct);
     }

@@ -2,15 +2,14 @@
 
 use ferrolite_sql_bytecode::CollationSeq;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
-use ferrolite_sql_syntax::ast::patterns;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, Source, aliased_in};
+use ferrolite_sql_syntax::ast::visit::{self, Mode};
+use ferrolite_sql_syntax::ast::{clauses, patterns};
 use limbo_core::schema::{Column, Index};
 use turso_parser::ast::Expr;
 
 use super::{Query, Set};
-use crate::ast::clauses;
-use crate::ast::visitors::each_scoped_expr;
 
 /// A value of a row that an index may contain.
 #[derive(Clone, Copy)]
@@ -78,12 +77,12 @@ impl<'a> Query<'a> {
         if patterns::is_column(expr) {
             uses.add(expr, self.scope);
         } else if !patterns::is_literal_or_parameter(expr) {
-            let add = |it: &Expr, scope: &Scope<'_>| {
+            let add = |it: &mut Expr, scope: &Scope<'_>| {
                 if patterns::is_column(it) {
                     uses.add(it, scope);
                 }
             };
-            each_scoped_expr(&mut expr.clone(), self.scope, add).ok()?;
+            visit::all_exprs(&mut expr.clone(), self.scope, Mode::NAMES, add).ok()?;
         }
         (!uses.is_unresolved).then_some(uses)
     }

@@ -1,6 +1,7 @@
 //! Where a statement has aggregates and window functions, as far as that can be determined without resolving names.
 
 use ferrolite_sql_functions as functions;
+use ferrolite_sql_runtime::engine::packed;
 use turso_parser::ast::{
     Expr, FunctionTail, Literal, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
 };
@@ -22,6 +23,11 @@ pub fn call(expr: &Expr) -> Option<(&str, usize, &FunctionTail)> {
         Expr::FunctionCallStar { name, filter_over } => Some((name.as_str(), 0, filter_over)),
         _ => None,
     }
+}
+
+/// Whether the arguments of a call are packed into one.
+pub fn is_packed(arguments: &[Box<Expr>]) -> bool {
+    matches!(arguments, [only] if call(only).is_some_and(|it| it.0 == packed::FUNCTION))
 }
 
 /// Whether an expression is a call of an aggregate function without OVER.

@@ -8,7 +8,7 @@ use turso_parser::ast::{Expr, OneSelect, Select};
 use super::contents::{Clause, is_aggregate};
 use crate::ast::scope::lookup::explicit_alias;
 use crate::ast::scope::{Scope, Source};
-use crate::ast::visit::{self, Descend, Result, Visitor, refuse};
+use crate::ast::visit::{self, Descend, Mode, Result, Visitor, refuse};
 use crate::ast::{from_clause, patterns};
 
 /// The names that one query declares.
@@ -87,14 +87,17 @@ impl<'q> Query<'q> {
         &self,
         expr: &mut Expr,
         at: Position<'_>,
-        act: impl FnMut(&mut Expr, Role, Position<'_>) -> Result<Descend>,
+        mut act: impl FnMut(&mut Expr, Role, Position<'_>) -> Result<Descend>,
     ) -> Result {
-        let mut walk = Walk {
-            query: self,
-            start: at,
-            act,
-        };
-        visit::expr(expr, at.scope, &mut walk)
+        visit::exprs(expr, at.scope, Mode::NAMES, |expr, scope| {
+            let at = Position {
+                clause: at.clause,
+                scope,
+                is_in_subquery: at.is_in_subquery || scope.depth_below(at.scope) > 0,
+            };
+            let role = self.role(expr, at)?;
+            act(expr, role, at)
+        })
     }
 
     pub(crate) fn role(&self, expr: &mut Expr, at: Position<'_>) -> Result<Role> {
@@ -195,24 +198,5 @@ impl Visitor for Names<'_> {
             self.reads_inner_cte |= cte(self.at.scope) != cte(&self.query.scope);
         });
         Ok(())
-    }
-}
-
-struct Walk<'w, F> {
-    query: &'w Query<'w>,
-    /// The position of the whole expression.
-    start: Position<'w>,
-    act: F,
-}
-
-impl<F: FnMut(&mut Expr, Role, Position<'_>) -> Result<Descend>> Visitor for Walk<'_, F> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        let at = Position {
-            clause: self.start.clause,
-            scope,
-            is_in_subquery: self.start.is_in_subquery || scope.depth_below(self.start.scope) > 0,
-        };
-        let role = self.query.role(expr, at)?;
-        (self.act)(expr, role, at)
     }
 }

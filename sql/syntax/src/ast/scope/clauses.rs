@@ -1,6 +1,6 @@
-//! The scopes that WITH and FROM create.
+//! The scopes that WITH, FROM and the target of a write create.
 
-use turso_parser::ast::{FromClause, OneSelect, Select, With};
+use turso_parser::ast::{FromClause, OneSelect, QualifiedName, Select, With};
 
 use super::Scope;
 
@@ -9,6 +9,13 @@ impl<'a> Scope<'a> {
     pub fn for_with(with: Option<&With>, outer: &'a Self) -> Self {
         let mut scope = Self::within(outer);
         with.into_iter().for_each(|with| scope.define(with));
+        scope
+    }
+
+    /// Like [`for_query`](Self::for_query), with only the names of the common table expressions.
+    pub fn for_cte_names(query: &Select, outer: &'a Self) -> Self {
+        let mut scope = Self::within(outer);
+        query.with.iter().for_each(|with| scope.declare(with));
         scope
     }
 
@@ -21,6 +28,13 @@ impl<'a> Scope<'a> {
     pub fn for_from(from: Option<&FromClause>, outer: &'a Self) -> Self {
         let mut scope = Self::within(outer);
         from.into_iter().for_each(|from| scope.add_from(from));
+        scope
+    }
+
+    /// Creates a scope with the table that a statement changes.
+    pub fn for_target(table: &QualifiedName, outer: &'a Self) -> Self {
+        let mut scope = Self::within(outer);
+        scope.add_target(table);
         scope
     }
 

@@ -9,6 +9,7 @@ use turso_parser::ast::{CommonTableExpr, FromClause, Name, OneSelect, Select, Se
 use super::affinity::ValueType;
 use super::source::Columns;
 use super::{Cte, Output, Scope, Source};
+use crate::ast::clauses;
 
 /// Returns the number of arms before the first that reads the table itself, or `None` if the table is not recursive.
 pub fn initial_arms(table: &CommonTableExpr) -> Option<usize> {
@@ -19,16 +20,13 @@ pub fn initial_arms(table: &CommonTableExpr) -> Option<usize> {
 }
 
 fn reads(from: &FromClause, table: &Name) -> bool {
-    let joined = from.joins.iter().map(|join| &join.table);
-    std::iter::once(&from.select)
-        .chain(joined)
-        .any(|it| match &**it {
-            SelectTable::Table(name, ..) => {
-                name.namespace.is_none() && name.name.as_str().eq_ignore_ascii_case(table.as_str())
-            }
-            SelectTable::Sub(inner, _) => reads(inner, table),
-            _ => false,
-        })
+    clauses::tables(from).any(|(it, _)| match it {
+        SelectTable::Table(name, ..) => {
+            name.namespace.is_none() && name.name.as_str().eq_ignore_ascii_case(table.as_str())
+        }
+        SelectTable::Sub(inner, _) => reads(inner, table),
+        _ => false,
+    })
 }
 
 impl<'a> Scope<'a> {

@@ -4,6 +4,7 @@ use turso_parser::ast::{Expr, Select};
 
 use super::walk::{Mode, Node, Walk};
 use super::{Descend, Result, Visitor};
+use crate::ast::properties;
 use crate::ast::scope::Scope;
 
 /// Calls `act` for each expression, before its operands.
@@ -42,6 +43,21 @@ pub fn any(
         Ok(Descend::unless(found))
     })?;
     Ok(found)
+}
+
+/// Replaces each expression that has a `meaning` with that.
+pub fn substitute<'m>(
+    expr: &mut Expr,
+    scope: &Scope<'_>,
+    meaning: impl Fn(&Expr) -> Option<&'m Expr>,
+) -> Result {
+    exprs(expr, scope, Mode::SYNTAX, |expr, _| {
+        let Some(meaning) = meaning(expr) else {
+            return Ok(Descend::Yes);
+        };
+        *expr = *properties::bracketed(meaning.clone());
+        Ok(Descend::No)
+    })
 }
 
 /// Calls `act` for each query and its enclosing scope, before the query's clauses.

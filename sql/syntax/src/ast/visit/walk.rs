@@ -147,10 +147,7 @@ pub(super) fn statement(stmt: &mut Stmt, scope: &Scope<'_>, walk: &mut Walk<'_>)
             ..
         } => {
             let outside = definitions(with.as_mut(), Scope::within(scope), walk)?;
-            let mut target = Scope::within(&outside);
-            if walk.mode.names {
-                target.add_target(tbl_name);
-            }
+            let target = target(tbl_name, &outside, walk);
             if let InsertBody::Select(query, upsert) = body {
                 select(query, &outside, walk)?;
                 upserts(upsert.as_deref_mut(), &target, walk)?;
@@ -167,10 +164,7 @@ pub(super) fn statement(stmt: &mut Stmt, scope: &Scope<'_>, walk: &mut Walk<'_>)
             ..
         }) => {
             let outside = definitions(with.as_mut(), Scope::within(scope), walk)?;
-            let mut target = Scope::within(&outside);
-            if walk.mode.names {
-                target.add_target(tbl_name);
-            }
+            let target = target(tbl_name, &outside, walk);
             changes(
                 sets,
                 from.as_mut(),
@@ -188,10 +182,7 @@ pub(super) fn statement(stmt: &mut Stmt, scope: &Scope<'_>, walk: &mut Walk<'_>)
             ..
         } => {
             let outside = definitions(with.as_mut(), Scope::within(scope), walk)?;
-            let mut target = Scope::within(&outside);
-            if walk.mode.names {
-                target.add_target(tbl_name);
-            }
+            let target = target(tbl_name, &outside, walk);
             each(where_clause.as_deref_mut(), &target, walk)?;
             results(returning, &target, walk)
         }
@@ -248,6 +239,14 @@ pub(super) fn statement(stmt: &mut Stmt, scope: &Scope<'_>, walk: &mut Walk<'_>)
         }
         // The body of a view or trigger is rewritten when it is used.
         _ => Ok(()),
+    }
+}
+
+/// Returns the scope of the table that a statement changes.
+fn target<'a>(table: &QualifiedName, outside: &'a Scope<'a>, walk: &Walk<'_>) -> Scope<'a> {
+    match walk.mode.names {
+        true => Scope::for_target(table, outside),
+        false => Scope::within(outside),
     }
 }
 

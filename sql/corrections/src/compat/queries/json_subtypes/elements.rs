@@ -14,7 +14,7 @@ use ferrolite_sql_syntax::ast::json::Subtype;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::tables::begins_index;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
-use ferrolite_sql_syntax::ast::{from_clause, properties};
+use ferrolite_sql_syntax::ast::{clauses, from_clause, properties};
 use ferrolite_sql_syntax::edits::result_columns::show_each;
 use ferrolite_sql_syntax::edits::{build, split};
 use turso_parser::ast::{
@@ -86,7 +86,7 @@ impl Elements {
         decided: &[Treatment],
         around: &Scope<'_>,
     ) -> Result {
-        let scope = scope_of(arm, around);
+        let scope = Scope::for_from(clauses::from(arm), around);
         // A join in parentheses has several sources.
         if scope.sources.len() != decided.len() {
             return Ok(());
@@ -123,7 +123,7 @@ impl Elements {
         let around = Scope::for_query(query, outer);
         for arm in properties::members(query) {
             self.expand_stars(arm, &around);
-            let scope = scope_of(arm, &around);
+            let scope = Scope::for_from(clauses::from(arm), &around);
             if let OneSelect::Select { columns, .. } = arm {
                 let value = properties::shown(columns).nth(added.column);
                 let subtype = match value {
@@ -156,21 +156,9 @@ fn new_name(names: &mut usize) -> Name {
     Name::exact(format!("ferrolite_subtype_{names}"))
 }
 
-fn scope_of<'a>(arm: &OneSelect, around: &'a Scope<'a>) -> Scope<'a> {
-    match arm {
-        OneSelect::Select { from, .. } => Scope::for_from(from.as_ref(), around),
-        OneSelect::Values(_) => Scope::within(around),
-    }
-}
-
 /// Whether a query has a GROUP BY that no index may serve. A value loses its subtype when it is sorted.
 fn may_sort_groups(arm: &OneSelect, scope: &Scope<'_>) -> bool {
-    let OneSelect::Select {
-        columns,
-        group_by: Some(group),
-        ..
-    } = arm
-    else {
+    let (columns, Some(group)) = (clauses::columns(arm), clauses::group_by(arm)) else {
         return false;
     };
     !group.exprs.iter().all(|term| {

@@ -116,8 +116,7 @@ impl Visitor for Replace {
     const NEEDS_CTE_NAMES: bool = true;
 
     fn select_done(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        query.with.iter().for_each(|with| scope.declare(with));
+        let scope = Scope::for_cte_names(query, outer);
         from_clause::froms(query).for_each(|from| self.replace(from, &scope));
         Ok(())
     }

@@ -2,55 +2,56 @@
 
 use std::collections::HashSet;
 
-use ferrolite_sql_syntax::ast::scope::Scope;
-use ferrolite_sql_syntax::ast::{from_clause, patterns, properties};
 use turso_parser::ast::{
     Expr, FromClause, GroupBy, Indexed, JoinOperator, Literal, OneSelect, QualifiedName,
     ResultColumn, Select, SelectTable, Stmt, With,
 };
 
+use super::scope::Scope;
+use super::{from_clause, patterns, properties};
+
 /// Returns the arms of a compound query, or the only arm of a simple one.
-pub(crate) fn arms(query: &Select) -> impl Iterator<Item = &OneSelect> + Clone {
+pub fn arms(query: &Select) -> impl Iterator<Item = &OneSelect> + Clone {
     let others = query.body.compounds.iter().map(|arm| &arm.select);
     std::iter::once(&query.body.select).chain(others)
 }
 
-pub(crate) fn columns(one: &OneSelect) -> &[ResultColumn] {
+pub fn columns(one: &OneSelect) -> &[ResultColumn] {
     match one {
         OneSelect::Select { columns, .. } => columns,
         OneSelect::Values(_) => &[],
     }
 }
 
-pub(crate) fn columns_mut(one: &mut OneSelect) -> &mut [ResultColumn] {
+pub fn columns_mut(one: &mut OneSelect) -> &mut [ResultColumn] {
     match one {
         OneSelect::Select { columns, .. } => columns,
         OneSelect::Values(_) => &mut [],
     }
 }
 
-pub(crate) fn from(one: &OneSelect) -> Option<&FromClause> {
+pub fn from(one: &OneSelect) -> Option<&FromClause> {
     match one {
         OneSelect::Select { from, .. } => from.as_ref(),
         OneSelect::Values(_) => None,
     }
 }
 
-pub(crate) fn condition(one: &OneSelect) -> Option<&Expr> {
+pub fn condition(one: &OneSelect) -> Option<&Expr> {
     match one {
         OneSelect::Select { where_clause, .. } => where_clause.as_deref(),
         OneSelect::Values(_) => None,
     }
 }
 
-pub(crate) fn group_by(one: &OneSelect) -> Option<&GroupBy> {
+pub fn group_by(one: &OneSelect) -> Option<&GroupBy> {
     match one {
         OneSelect::Select { group_by, .. } => group_by.as_ref(),
         OneSelect::Values(_) => None,
     }
 }
 
-pub(crate) fn group_by_mut(one: &mut OneSelect) -> Option<&mut GroupBy> {
+pub fn group_by_mut(one: &mut OneSelect) -> Option<&mut GroupBy> {
     match one {
         OneSelect::Select { group_by, .. } => group_by.as_mut(),
         OneSelect::Values(_) => None,
@@ -58,34 +59,24 @@ pub(crate) fn group_by_mut(one: &mut OneSelect) -> Option<&mut GroupBy> {
 }
 
 /// Returns FROM and WHERE, if an arm has both.
-pub(crate) fn filtered(one: &OneSelect) -> Option<(&FromClause, &Expr)> {
+pub fn filtered(one: &OneSelect) -> Option<(&FromClause, &Expr)> {
     from(one).zip(condition(one))
 }
 
-/// Returns FROM and the place of WHERE, if an arm has a FROM.
-pub(crate) fn from_mut(one: &mut OneSelect) -> Option<(&mut FromClause, &mut Option<Box<Expr>>)> {
-    match one {
-        OneSelect::Select {
-            from, where_clause, ..
-        } => Some((from.as_mut()?, where_clause)),
-        OneSelect::Values(_) => None,
-    }
-}
-
 /// Adds a conjunct at the end of WHERE.
-pub(crate) fn add_condition(one: &mut OneSelect, condition: Expr) {
+pub fn add_condition(one: &mut OneSelect, condition: Expr) {
     if let OneSelect::Select { where_clause, .. } = one {
         *where_clause = properties::both(where_clause.take(), Some(Box::new(condition)));
     }
 }
 
 /// Whether an arm reads one table, and has no WHERE.
-pub(crate) fn reads_whole_table(one: &OneSelect) -> bool {
+pub fn reads_whole_table(one: &OneSelect) -> bool {
     from(one).and_then(only_table).is_some() && condition(one).is_none()
 }
 
 /// Returns the expression of a result column other than `*`.
-pub(crate) fn column(column: &ResultColumn) -> Option<&Expr> {
+pub fn column(column: &ResultColumn) -> Option<&Expr> {
     match column {
         ResultColumn::Expr(expr, _) => Some(expr),
         ResultColumn::Star | ResultColumn::TableStar(_) => None,
@@ -93,7 +84,7 @@ pub(crate) fn column(column: &ResultColumn) -> Option<&Expr> {
 }
 
 /// Returns the result column that a term of ORDER BY or GROUP BY refers to, if the term is a bare number.
-pub(crate) fn numbered<'c>(term: &Expr, columns: &'c [ResultColumn]) -> Option<&'c ResultColumn> {
+pub fn numbered<'c>(term: &Expr, columns: &'c [ResultColumn]) -> Option<&'c ResultColumn> {
     let Expr::Literal(Literal::Numeric(place)) = term else {
         return None;
     };
@@ -101,13 +92,13 @@ pub(crate) fn numbered<'c>(term: &Expr, columns: &'c [ResultColumn]) -> Option<&
 }
 
 /// Returns the tables of a FROM clause, each with its join operator.
-pub(crate) fn tables(from: &FromClause) -> impl Iterator<Item = (&SelectTable, JoinOperator)> {
+pub fn tables(from: &FromClause) -> impl Iterator<Item = (&SelectTable, JoinOperator)> {
     let joined = from.joins.iter().map(|join| (&*join.table, join.operator));
     std::iter::once((&*from.select, JoinOperator::Comma)).chain(joined)
 }
 
 /// Returns the names of the tables of a FROM clause, including those in parenthesized joins.
-pub(crate) fn table_names(from: &mut FromClause) -> HashSet<String> {
+pub fn table_names(from: &mut FromClause) -> HashSet<String> {
     let mut names = HashSet::new();
     from_clause::tables(from, &mut |table| {
         names.extend(properties::called(table).map(|name| name.as_str().to_owned()));
@@ -116,22 +107,15 @@ pub(crate) fn table_names(from: &mut FromClause) -> HashSet<String> {
 }
 
 /// Returns the table of a FROM clause that consists of one name, and its INDEXED BY or NOT INDEXED.
-pub(crate) fn only_table(from: &FromClause) -> Option<(&QualifiedName, Option<&Indexed>)> {
+pub fn only_table(from: &FromClause) -> Option<(&QualifiedName, Option<&Indexed>)> {
     match &*from.select {
         SelectTable::Table(name, _, hint) if from.joins.is_empty() => Some((name, hint.as_ref())),
         _ => None,
     }
 }
 
-/// Returns a scope with the tables of a FROM clause.
-pub(crate) fn scope_of<'a>(from: &FromClause, outer: &'a Scope<'a>) -> Scope<'a> {
-    let mut scope = Scope::within(outer);
-    scope.add_from(from);
-    scope
-}
-
 /// Returns the table and the WHERE of an UPDATE or DELETE.
-pub(crate) fn filtered_target(stmt: &Stmt) -> Option<(&QualifiedName, &Expr)> {
+pub fn filtered_target(stmt: &Stmt) -> Option<(&QualifiedName, &Expr)> {
     match stmt {
         Stmt::Update(update) => Some((&update.tbl_name, update.where_clause.as_deref()?)),
         Stmt::Delete {
@@ -144,15 +128,15 @@ pub(crate) fn filtered_target(stmt: &Stmt) -> Option<(&QualifiedName, &Expr)> {
 }
 
 /// An UPDATE or DELETE that has a WHERE and no FROM, and for whose table no index has been chosen.
-pub(crate) struct Change<'a> {
-    pub(crate) with: Option<&'a With>,
-    pub(crate) table: &'a QualifiedName,
-    pub(crate) indexed: &'a mut Option<Indexed>,
-    pub(crate) condition: &'a mut Expr,
+pub struct Change<'a> {
+    pub with: Option<&'a With>,
+    pub table: &'a QualifiedName,
+    pub indexed: &'a mut Option<Indexed>,
+    pub condition: &'a mut Expr,
 }
 
 impl<'a> Change<'a> {
-    pub(crate) fn of(stmt: &'a mut Stmt) -> Option<Self> {
+    pub fn of(stmt: &'a mut Stmt) -> Option<Self> {
         let (with, table, indexed, condition) = match stmt {
             Stmt::Update(it) if it.from.is_none() => (
                 &it.with,
@@ -180,15 +164,13 @@ impl<'a> Change<'a> {
 
     /// Like [`of`](Self::of), but not for a statement with an OR clause, where the order of the rows decides which of
     /// them are changed.
-    pub(crate) fn in_any_order(stmt: &'a mut Stmt) -> Option<Self> {
+    pub fn in_any_order(stmt: &'a mut Stmt) -> Option<Self> {
         let is_free = patterns::or_conflict(stmt).is_none();
         Self::of(stmt).filter(|_| is_free)
     }
 
     /// Returns a scope with the table.
-    pub(crate) fn scope<'s>(&self, outer: &'s Scope<'s>) -> Scope<'s> {
-        let mut scope = Scope::within(outer);
-        scope.add_target(self.table);
-        scope
+    pub fn scope<'s>(&self, outer: &'s Scope<'s>) -> Scope<'s> {
+        Scope::for_target(self.table, outer)
     }
 }
