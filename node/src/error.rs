@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use ferrolite_consensus as consensus;
 use ferrolite_wal::backend::is_out_of_descriptors;
+use ferrolite_wal::format::is_disk_full;
 
 /// An error returned by a node.
 #[derive(Debug, thiserror::Error)]
@@ -228,17 +229,11 @@ impl Error {
     /// resolved.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        use std::io::ErrorKind;
         match self {
             Self::Storage(error) => error.is_full(),
             Self::Pages(error) => error.is_full(),
             Self::Sql(error) => error.is_full(),
-            Self::Io { source, .. } => {
-                matches!(
-                    source.kind(),
-                    ErrorKind::StorageFull | ErrorKind::QuotaExceeded
-                ) || is_out_of_descriptors(source)
-            }
+            Self::Io { source, .. } => is_disk_full(source) || is_out_of_descriptors(source),
             _ => false,
         }
     }

@@ -1,5 +1,9 @@
 //! Bounds-checked access to bytes, and the checksums and the prefix that all of this crate's formats share.
 
+pub(crate) use ferrolite_wal::bytes_le::copy_prefix;
+use ferrolite_wal::format::check_prefix;
+pub(crate) use ferrolite_wal::format::{prefix, with_checksum};
+
 /// A cursor over bytes with little-endian fields. Its methods return `None` if too few bytes remain.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reader<'a> {
@@ -51,11 +55,6 @@ pub(crate) fn put(bytes: &mut [u8], at: usize, field: &[u8]) -> usize {
     at + field.len()
 }
 
-/// Copies as much of `from` as fits into `to`, and returns the number of bytes copied.
-pub(crate) fn copy_prefix(from: &[u8], to: &mut [u8]) -> usize {
-    put(to, 0, from.get(..to.len()).unwrap_or(from))
-}
-
 /// Computes the CRC-32 of the concatenation of `parts`.
 pub(crate) fn checksum(parts: &[&[u8]]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
@@ -65,26 +64,10 @@ pub(crate) fn checksum(parts: &[&[u8]]) -> u32 {
     hasher.finalize()
 }
 
-/// Returns `bytes` followed by their CRC-32.
-pub(crate) fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
-    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
-    bytes
-}
-
 /// Size of the prefix: magic (8), version (4) and a checksum of both (4).
 pub(crate) const PREFIX_BYTES: usize = 16;
 
-/// Encodes the prefix. Its checksum is at the same offset in all versions, which distinguishes a newer format from
-/// corruption.
-pub(crate) fn prefix(magic: [u8; 8], version: u32) -> Vec<u8> {
-    with_checksum([&magic[..], &version.to_le_bytes()].concat())
-}
-
 /// Reads a prefix and returns its version, or `None` if it is not a valid prefix with this magic.
 pub(crate) fn version(reader: &mut Reader<'_>, magic: [u8; 8]) -> Option<u32> {
-    let found = reader.take(PREFIX_BYTES)?;
-    let mut fields = Reader::new(found);
-    fields.take(magic.len())?;
-    let version = fields.u32()?;
-    (found == prefix(magic, version)).then_some(version)
+    check_prefix(magic, reader.take(PREFIX_BYTES)?)
 }

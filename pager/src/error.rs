@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ferrolite_wal::backend::is_out_of_descriptors;
+pub(crate) use ferrolite_wal::format::is_disk_full;
 
 use crate::corruption::CorruptPage;
 use crate::validate::Problem;
@@ -281,12 +282,6 @@ pub(crate) fn check_version(path: &Path, found: u32, supported: u32) -> Result<(
         });
     }
     Ok(())
-}
-
-/// Returns whether the disk is full or the user's quota is exceeded.
-pub(crate) fn is_disk_full(error: &io::Error) -> bool {
-    use io::ErrorKind::{QuotaExceeded, StorageFull};
-    matches!(error.kind(), StorageFull | QuotaExceeded)
 }
 
 /// Adds the operation and the path to the message of an I/O error.

@@ -1,24 +1,14 @@
 //! Operating-system-specific calls: file permissions, paths and renames.
 
-use std::fs::OpenOptions;
 use std::io;
-#[cfg(unix)]
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use ferrolite_wal::backend::paths;
-pub(crate) use ferrolite_wal::backend::{is_removed, remove_file, sync_directory};
+pub(crate) use ferrolite_wal::backend::{
+    is_removed, private_file_options, remove_file, sync_directory,
+};
 
 use crate::naming::is_device_name;
-
-/// Returns options that restrict a newly created file to its owner, on Unix.
-#[cfg_attr(not(unix), allow(unused_mut))]
-pub(crate) fn private_file_options() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    #[cfg(unix)]
-    options.mode(0o600);
-    options
-}
 
 /// Returns the path of the file `name` in `directory`.
 pub(crate) fn entry_path(directory: &Path, name: &str) -> io::Result<PathBuf> {

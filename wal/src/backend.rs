@@ -40,6 +40,8 @@ pub use mem::MemBackend;
 pub use read_only::ReadOnlyDir;
 
 pub use crate::sys::{FileExt, is_removed, remove_file};
+#[doc(hidden)]
+pub use crate::sys::{private_directory_builder, private_file_options};
 
 #[doc(hidden)]
 pub use wait_for_descriptor as once_there_is_a_descriptor;

@@ -21,12 +21,13 @@ pub(crate) fn get_u32(bytes: &[u8], at: usize) -> Option<u32> {
 }
 
 /// Returns the `u64` at offset `at`.
-pub(crate) fn get_u64(bytes: &[u8], at: usize) -> Option<u64> {
+#[must_use]
+pub fn get_u64(bytes: &[u8], at: usize) -> Option<u64> {
     array(bytes, at).map(u64::from_le_bytes)
 }
 
 /// Copies as much of `from` as fits into `to`, and returns the number of bytes copied.
-pub(crate) fn copy_prefix(from: &[u8], to: &mut [u8]) -> usize {
+pub fn copy_prefix(from: &[u8], to: &mut [u8]) -> usize {
     let n = from.len().min(to.len());
     if let (Some(from), Some(to)) = (from.get(..n), to.get_mut(..n)) {
         to.copy_from_slice(from);

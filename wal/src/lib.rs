@@ -53,10 +53,12 @@
 //! ```
 
 pub mod backend;
-mod bytes_le;
+#[doc(hidden)]
+pub mod bytes_le;
 mod deprecated;
 pub mod error;
-mod format;
+#[doc(hidden)]
+pub mod format;
 pub mod frames;
 pub mod inspect;
 pub mod log;

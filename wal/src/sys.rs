@@ -29,11 +29,16 @@ use std::io;
 use std::path::Path;
 
 pub(crate) use lock::LockedFile;
-pub(crate) use platform::{
-    EMFILE, ENFILE, create_directory, inherit_owner, may_follow, open_directory,
-    private_file_options,
+pub(crate) use platform::{EMFILE, ENFILE, inherit_owner, may_follow, open_directory};
+pub use platform::{
+    FileExt, copy_permissions, is_removed, private_directory_builder, private_file_options,
+    remove_file, space,
 };
-pub use platform::{FileExt, copy_permissions, is_removed, remove_file, space};
+
+/// Creates a directory that is accessible to its owner only. The parent must exist.
+pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
+    private_directory_builder().create(path)
+}
 
 /// Reads at `offset` until `buf` is full or the file ends. Returns the number of bytes read.
 pub(crate) fn read_fully(file: &File, offset: u64, buf: &mut [u8]) -> io::Result<usize> {

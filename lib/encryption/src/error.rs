@@ -69,11 +69,10 @@ impl Error {
     /// Whether more disk space would help.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        use io::ErrorKind::{QuotaExceeded, StorageFull};
         match self {
             Self::NoSpace { .. } => true,
             Self::Keyring(error) => error.is_full(),
-            Self::Io { source, .. } => matches!(source.kind(), StorageFull | QuotaExceeded),
+            Self::Io { source, .. } => ferrolite_wal::format::is_disk_full(source),
             _ => false,
         }
     }

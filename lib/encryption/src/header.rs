@@ -3,6 +3,7 @@
 use std::io;
 
 use ferrolite_wal::backend::{BackendFile, Layout};
+use ferrolite_wal::format::{check_prefix, prefix, with_checksum};
 
 pub(crate) const SECTOR_BYTES: usize = 512;
 const MAGIC: &[u8; 8] = b"FERRCRYP";
@@ -26,10 +27,6 @@ pub(crate) fn layout_code(layout: Layout) -> u32 {
     }
 }
 
-fn push_checksum(bytes: &mut Vec<u8>) {
-    bytes.extend(crc32fast::hash(bytes).to_le_bytes());
-}
-
 /// Returns the first `len` bytes, if their checksum follows them.
 fn checked(copy: &[u8], len: usize) -> Option<&[u8]> {
     let (bytes, rest) = copy.split_at_checked(len)?;
@@ -39,17 +36,11 @@ fn checked(copy: &[u8], len: usize) -> Option<&[u8]> {
 
 impl Header {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut copy = [&MAGIC[..], &VERSION.to_le_bytes()].concat();
-        push_checksum(&mut copy);
-        copy.extend(
-            [
-                &self.key[..],
-                &self.file,
-                &layout_code(self.layout).to_le_bytes(),
-            ]
-            .concat(),
-        );
-        push_checksum(&mut copy);
+        let mut fields = prefix(*MAGIC, VERSION);
+        fields.extend(self.key);
+        fields.extend(self.file);
+        fields.extend(layout_code(self.layout).to_le_bytes());
+        let mut copy = with_checksum(fields);
         copy.resize(SECTOR_BYTES / 2, 0);
         copy.repeat(2)
     }
@@ -63,8 +54,7 @@ impl Header {
 
     pub(crate) fn find(start: &[u8]) -> io::Result<Option<Self>> {
         for copy in start.chunks(SECTOR_BYTES / 2).take(2) {
-            let version = checked(copy, 12).and_then(|it| it.strip_prefix(MAGIC)?.first_chunk());
-            match version.map(|it| u32::from_le_bytes(*it)) {
+            match check_prefix(*MAGIC, copy) {
                 Some(VERSION) => {}
                 Some(version) => {
                     let message = format!(

@@ -229,7 +229,9 @@ struct SystemDisk {
 
 impl SystemDisk {
     fn open(path: &Path) -> Result<Self, Error> {
-        let created = sys::fs::private_directory().recursive(true).create(path);
+        let created = sys::fs::private_directory_builder()
+            .recursive(true)
+            .create(path);
         created.map_err(|error| {
             ferrolite_wal::Error::at("create", &path.display().to_string(), error)
         })?;
@@ -265,7 +267,7 @@ impl Disk for SystemDisk {
     }
 
     fn space(&self) -> std::io::Result<Space> {
-        let (total, free) = sys::fs::space(&self.path)?;
+        let ferrolite_wal::backend::Space { total, free, .. } = sys::fs::space(&self.path)?;
         Ok(Space { total, free })
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use ferrolite_consensus::HardState;
 use ferrolite_wal::backend::Backend;
+use ferrolite_wal::bytes_le::get_u64;
 use ferrolite_wal::slot::{SlotFile, SlotKind};
 
 use crate::environment::Random;
@@ -48,7 +49,7 @@ pub(super) fn identity(root: &dyn Backend) -> Result<Option<(u64, u64)>, Error> 
 
 /// Decodes the id and incarnation from the payload of [`IDENTITY`].
 pub(crate) fn identity_of(payload: &[u8]) -> Option<(u64, u64)> {
-    Some((u64_at(payload, 0)?, u64_at(payload, 8)?))
+    Some((get_u64(payload, 0)?, get_u64(payload, 8)?))
 }
 
 /// The id of the node that owns this data directory; `None` if it is not a data directory.
@@ -119,8 +120,8 @@ impl SavedHardState {
         let (state, rest) = payload.split_at_checked(HardState::default().encode().len())?;
         Some(Self {
             state: HardState::decode(state).ok()?,
-            incarnation: u64_at(rest, 0).unwrap_or(0),
-            saves: u64_at(rest, 8).unwrap_or(0),
+            incarnation: get_u64(rest, 0).unwrap_or(0),
+            saves: get_u64(rest, 8).unwrap_or(0),
         })
     }
 
@@ -164,8 +165,4 @@ pub(super) fn damaged(file: &str) -> ferrolite_wal::Error {
         index: None,
         term: None,
     }
-}
-
-fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
-    Some(u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
 }

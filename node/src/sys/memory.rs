@@ -109,7 +109,7 @@ impl Host for Machine {
 
     fn temporary_free_bytes(&self) -> Option<u64> {
         let directory = tempfile::env::temp_dir();
-        let (_, free_bytes) = space(&directory).ok()?;
+        let free_bytes = space(&directory).ok()?.free;
         // Files in memory count against the same limit as the process.
         let memory = self.memory().filter(|_| is_in_memory(&directory));
         Some(free_bytes.min(memory.map_or(u64::MAX, |memory| memory.available_bytes / 4)))

@@ -4,12 +4,14 @@ use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
 
+use ferrolite_wal::backend::{private_directory_builder, private_file_options};
+
 use crate::sys;
 
 /// Options that give a new file mode 0600. An existing file keeps its mode.
 #[must_use]
 pub fn file() -> OpenOptions {
-    sys::private_file_options()
+    private_file_options()
 }
 
 /// Creates a directory and its missing parents with mode 0700. Existing directories keep their modes.
@@ -17,9 +19,7 @@ pub fn file() -> OpenOptions {
 /// # Errors
 /// Returns any file system error.
 pub fn create_dir_all(path: &Path) -> io::Result<()> {
-    sys::private_directory_builder()
-        .recursive(true)
-        .create(path)
+    private_directory_builder().recursive(true).create(path)
 }
 
 /// A builder of temporary directories with mode 0700.

@@ -3,10 +3,10 @@
 //! On Windows, files inherit the access control list of their directory instead of getting a mode.
 #![cfg_attr(windows, allow(unused_mut, unused_variables))]
 
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::File;
 use std::io;
 #[cfg(unix)]
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 #[cfg(unix)]
@@ -17,22 +17,6 @@ use rustix::termios::{
 use tokio::signal::unix::{SignalKind, signal};
 #[cfg(windows)]
 use winapi_util::console;
-
-/// Returns options that create files with mode 0600.
-pub(crate) fn private_file_options() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    #[cfg(unix)]
-    options.mode(0o600);
-    options
-}
-
-/// Returns a builder that creates directories with mode 0700.
-pub(crate) fn private_directory_builder() -> DirBuilder {
-    let mut builder = DirBuilder::new();
-    #[cfg(unix)]
-    builder.mode(0o700);
-    builder
-}
 
 /// Returns a builder that creates temporary directories with mode 0700.
 pub(crate) fn private_temporary_builder<'a>() -> tempfile::Builder<'a, 'static> {

@@ -22,15 +22,20 @@ pub(crate) const ENFILE: i32 = 23;
 /// Error number: the process has reached its limit of open files. The same on every Unix.
 pub(crate) const EMFILE: i32 = 24;
 
-pub(crate) fn private_file_options() -> OpenOptions {
+/// Returns options that create files with mode 0600.
+#[must_use]
+pub fn private_file_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.mode(0o600);
     options
 }
 
-/// Creates a directory that is accessible to its owner only. The parent must exist.
-pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
-    DirBuilder::new().mode(0o700).create(path)
+/// Returns a builder that creates directories with mode 0700.
+#[must_use]
+pub fn private_directory_builder() -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    builder.mode(0o700);
+    builder
 }
 
 /// Opens a directory for a sync. This is a separate step because it may be retried, unlike the sync.

@@ -1,6 +1,6 @@
 //! The Windows implementation of the [parent module](super). Files inherit the access control list of their directory.
 
-use std::fs::{self, DirEntry, File, Metadata, OpenOptions};
+use std::fs::{self, DirBuilder, DirEntry, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::windows::fs::{FileExt as _, OpenOptionsExt};
 use std::path::Path;
@@ -63,13 +63,16 @@ impl FileExt for File {
     }
 }
 
-pub(crate) fn private_file_options() -> OpenOptions {
+/// Returns the default options.
+#[must_use]
+pub fn private_file_options() -> OpenOptions {
     OpenOptions::new()
 }
 
-/// Creates a directory. The parent must exist.
-pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
-    fs::create_dir(path)
+/// Returns the default builder.
+#[must_use]
+pub fn private_directory_builder() -> DirBuilder {
+    DirBuilder::new()
 }
 
 /// Opens a directory for a sync, which requires the right to add either files or subdirectories.

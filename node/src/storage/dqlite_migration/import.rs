@@ -130,7 +130,7 @@ fn make(
     store.bootstrap_cluster(id, address, bootstrap)?;
     let files = place.path.join("dqlite");
     let unable = |error| Error::io(format!("creating {}", files.display()), error);
-    let created = crate::sys::fs::private_directory().create(&files);
+    let created = crate::sys::fs::private_directory_builder().create(&files);
     created.map_err(unable)?;
     let mut last = 1;
     let mut names = Vec::new();
