@@ -43,20 +43,12 @@ impl Failure {
 
     /// Whether the code reports a change of leader, but the cause is that the SQL engine has failed.
     pub(crate) fn is_engine_restart(&self) -> bool {
-        self.is_leadership_error() && self.message.starts_with(ENGINE_RESTARTED)
+        self.code.is_leadership_error() && self.message.starts_with(ENGINE_RESTARTED)
     }
 
     /// Whether the cause is that other work has the node's memory, so that a later attempt may succeed.
     pub(crate) fn is_memory_in_use(&self) -> bool {
         self.code == ErrorCode::NOMEM && self.message.contains("retry later")
-    }
-
-    /// Whether the cause is that this node is not the leader, or has lost leadership.
-    pub(crate) fn is_leadership_error(&self) -> bool {
-        matches!(
-            self.code,
-            ErrorCode::IOERR_NOT_LEADER | ErrorCode::IOERR_LEADERSHIP_LOST
-        )
     }
 }
 

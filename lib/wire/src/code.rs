@@ -157,6 +157,12 @@ impl ErrorCode {
         (1001..=1005).contains(&self.0)
     }
 
+    /// Returns whether the node is not the leader, or has lost leadership.
+    #[doc(hidden)]
+    pub fn is_leadership_error(self) -> bool {
+        matches!(self, Self::IOERR_NOT_LEADER | Self::IOERR_LEADERSHIP_LOST)
+    }
+
     /// Returns the primary result code: the low byte of an SQLite code, or a protocol error code unchanged.
     #[must_use]
     pub fn primary(self) -> Self {

@@ -91,7 +91,7 @@ impl Connection {
         let staleness = staleness.or(follows.then_some(Staleness::Unlimited));
         let copied = match self.copy(name, staleness).await {
             // The leader has lost its quorum, but can still return its local data.
-            Err(failure) if staleness.is_none() && failure.is_leadership_error() => {
+            Err(failure) if staleness.is_none() && failure.code.is_leadership_error() => {
                 self.copy(name, Some(Staleness::Unlimited)).await?
             }
             copied => copied?,

@@ -50,14 +50,6 @@ impl Failure {
         Self::new(ErrorCode::IOERR_NOT_LEADER, "not leader")
     }
 
-    /// Whether the cause is that this node is not the leader, or has lost leadership.
-    pub(crate) fn is_leadership_error(&self) -> bool {
-        matches!(
-            self.code,
-            ErrorCode::IOERR_NOT_LEADER | ErrorCode::IOERR_LEADERSHIP_LOST
-        )
-    }
-
     pub(crate) fn engine_failed() -> Self {
         Self::new(
             ErrorCode::INTERNAL,

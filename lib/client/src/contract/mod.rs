@@ -121,10 +121,9 @@ pub fn is_failover(error: &Error) -> bool {
     matches!(
         error,
         Error::ConnectionLost { .. } | Error::Connect { .. } | Error::Closed
-    ) || matches!(
-        error.server_code(),
-        Some(ErrorCode::IOERR_NOT_LEADER | ErrorCode::IOERR_LEADERSHIP_LOST)
-    )
+    ) || error
+        .server_code()
+        .is_some_and(ErrorCode::is_leadership_error)
 }
 
 /// Whether the error has one of the codes with which a server refuses the statements of an aborted transaction.

@@ -132,7 +132,7 @@ pub(super) async fn answer(
             let failure = ran.err().unwrap_or_else(state::left_open);
             let is_undone = failure.code == ErrorCode::IOERR_NOT_LEADER
                 || options.needs_leader(&failure)
-                || failure.is_leadership_error()
+                || failure.code.is_leadership_error()
                     && !session.has_hidden_write()
                     && (options.extent == AccessLevel::Reads || !may_write(statements));
             if is_undone && out.rewind(start) {
@@ -424,7 +424,7 @@ fn after_others(failure: Failure) -> Failure {
 
 /// Whether an error ends the whole request.
 fn is_fatal(failure: &Failure) -> bool {
-    failure.is_leadership_error() || failure.code == ErrorCode::BUSY_TOO_STALE
+    failure.code.is_leadership_error() || failure.code == ErrorCode::BUSY_TOO_STALE
 }
 
 /// The error message, in rqlite's wording where clients match on it.

@@ -70,7 +70,7 @@ pub(crate) async fn run(peering: Arc<Peering>, config: WebhookConfig, begun: wat
         }
         webhook.update(|state| state.delivers = true);
         if let Err(failure) = deliver(&peering, &config, &begun).await
-            && !failure.is_leadership_error()
+            && !failure.code.is_leadership_error()
             && !handle.journal.is_ending()
         {
             failed(handle, failure.message);
