@@ -2,14 +2,11 @@
 
 use std::fmt::Write;
 
-use jiff::SignedDuration;
-use jiff::civil::{Date, DateTime};
+use ferrolite_wire::changes::json::date_time;
+use jiff::civil::Date;
 
 /// Numbers of greater magnitude are interpreted as milliseconds.
 const MAX_SECONDS: i64 = 1_000_000_000_000;
-/// The Gregorian calendar repeats every 400 years, which are 146,097 days.
-const SECONDS_IN_400_YEARS: i64 = 146_097 * 86_400;
-const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// Go's zero time, which is returned for a string that is not a timestamp.
 pub(crate) const ZERO: &str = "0001-01-01T00:00:00Z";
 
@@ -78,17 +75,7 @@ pub(crate) fn of_number(number: i64) -> String {
 
 /// Formats a Unix time.
 pub(crate) fn write(seconds: i64, nanoseconds: i64) -> String {
-    // jiff ends at the year 9999, but a column can hold any number. Whole cycles are therefore added afterwards.
-    let cycles = seconds.div_euclid(SECONDS_IN_400_YEARS);
-    let in_cycle = SignedDuration::from_secs(seconds.rem_euclid(SECONDS_IN_400_YEARS));
-    let time = EPOCH.saturating_add(in_cycle);
-    let (year, month, day) = (
-        i64::from(time.year()) + 400 * cycles,
-        time.month(),
-        time.day(),
-    );
-    let (hour, minute, second) = (time.hour(), time.minute(), time.second());
-    let mut text = format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
+    let mut text = date_time(seconds).to_string();
     if nanoseconds > 0 {
         let digits = format!("{nanoseconds:09}");
         // Writing to a `String` cannot fail.

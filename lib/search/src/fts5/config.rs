@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal::decode_hex;
+
 use super::index::Settings;
 use super::words::{split_bareword, split_quoted};
 use crate::limits::check_length;
@@ -121,10 +123,7 @@ fn split_literal(text: &str) -> Option<(Value, &str)> {
     }
     if let Some(quoted) = literal.strip_prefix(['x', 'X']) {
         let hex = quoted.strip_prefix('\'')?.strip_suffix('\'')?;
-        let digit = |at| char::from(*hex.as_bytes().get(at)?).to_digit(16);
-        let byte = |at| u8::try_from(digit(at)? << 4 | digit(at + 1)?).ok();
-        let bytes: Option<_> = (0..hex.len()).step_by(2).map(byte).collect();
-        return Some((Value::Blob(bytes?), rest));
+        return Some((Value::Blob(decode_hex(hex)?), rest));
     }
     let is_plain = !literal.contains(['e', 'E']) && !literal.ends_with('.');
     match ValueRef::Text(literal).numeric() {

@@ -10,8 +10,9 @@
 //! Numbers and text map to JSON numbers and strings. Values that JSON cannot represent become objects: a blob is
 //! `{"base64":"…"}`, and an infinite number is `{"real":"inf"}` or `{"real":"-inf"}`.
 
-use std::time::Duration;
+use std::fmt;
 
+use jiff::SignedDuration;
 use jiff::civil::DateTime;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
@@ -97,7 +98,7 @@ impl<'a> Line<'a> {
 /// Serializes a value as its `Display` string.
 struct AsString<T>(T);
 
-impl<T: std::fmt::Display> Serialize for AsString<T> {
+impl<T: fmt::Display> Serialize for AsString<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&self.0)
     }
@@ -142,16 +143,27 @@ pub fn base64(bytes: &[u8]) -> String {
 /// Formats microseconds since the Unix epoch as an RFC 3339 timestamp.
 #[must_use]
 pub fn time(micros: u64) -> String {
+    let seconds = (micros / 1_000_000).cast_signed();
+    format!("{}.{:06}Z", date_time(seconds), micros % 1_000_000)
+}
+
+/// Displays seconds since the Unix epoch as `2026-12-17T14:03:05`.
+#[doc(hidden)]
+pub fn date_time(seconds: i64) -> impl fmt::Display {
     const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
-    /// The Gregorian calendar repeats every 400 years.
-    const CYCLE_MICROS: u64 = 146_097 * 86_400 * 1_000_000;
-    // `jiff` ends with the year 9999, and `micros` may be later, so whole cycles are added separately.
-    let time = EPOCH.saturating_add(Duration::from_micros(micros % CYCLE_MICROS));
-    let year = u64::from(time.year().unsigned_abs()) + micros / CYCLE_MICROS * 400;
+    /// The Gregorian calendar repeats every 400 years, which are 146,097 days.
+    const CYCLE_SECONDS: i64 = 146_097 * 86_400;
+    // `jiff` ends with the year 9999, and `seconds` may be any number, so whole cycles are added separately.
+    let time = EPOCH.saturating_add(SignedDuration::from_secs(seconds.rem_euclid(CYCLE_SECONDS)));
+    let year = i64::from(time.year()) + 400 * seconds.div_euclid(CYCLE_SECONDS);
     let (month, day) = (time.month(), time.day());
     let (hour, minute, second) = (time.hour(), time.minute(), time.second());
-    let micros = micros % 1_000_000;
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
+    fmt::from_fn(move |f| {
+        write!(
+            f,
+            "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}"
+        )
+    })
 }
 
 #[cfg(test)]
