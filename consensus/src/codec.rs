@@ -5,7 +5,7 @@
 //! input.
 
 use alloc::string::String;
-use bytes::{Buf, Bytes};
+use bytes::{Buf, Bytes, TryGetError};
 use core::fmt;
 
 /// An error from decoding a message, configuration or hard state.
@@ -45,6 +45,10 @@ impl fmt::Display for DecodeError {
 
 impl core::error::Error for DecodeError {}
 
+const fn truncated(_: TryGetError) -> DecodeError {
+    DecodeError::Truncated
+}
+
 /// A cursor over shared bytes. The [`Bytes`] that it returns are slices of the input, not copies.
 pub(crate) struct Reader {
     rest: Bytes,
@@ -56,31 +60,23 @@ impl Reader {
     }
 
     pub(crate) fn u8(&mut self) -> Result<u8, DecodeError> {
-        self.rest.try_get_u8().map_err(|_| DecodeError::Truncated)
+        self.rest.try_get_u8().map_err(truncated)
     }
 
     pub(crate) fn u16(&mut self) -> Result<u16, DecodeError> {
-        self.rest
-            .try_get_u16_le()
-            .map_err(|_| DecodeError::Truncated)
+        self.rest.try_get_u16_le().map_err(truncated)
     }
 
     pub(crate) fn u32(&mut self) -> Result<u32, DecodeError> {
-        self.rest
-            .try_get_u32_le()
-            .map_err(|_| DecodeError::Truncated)
+        self.rest.try_get_u32_le().map_err(truncated)
     }
 
     pub(crate) fn u64(&mut self) -> Result<u64, DecodeError> {
-        self.rest
-            .try_get_u64_le()
-            .map_err(|_| DecodeError::Truncated)
+        self.rest.try_get_u64_le().map_err(truncated)
     }
 
     pub(crate) fn u128(&mut self) -> Result<u128, DecodeError> {
-        self.rest
-            .try_get_u128_le()
-            .map_err(|_| DecodeError::Truncated)
+        self.rest.try_get_u128_le().map_err(truncated)
     }
 
     /// Reads a byte that must be 0 or 1.
@@ -102,10 +98,7 @@ impl Reader {
 
     /// Reads bytes with a `u32` length prefix.
     pub(crate) fn bytes(&mut self) -> Result<Bytes, DecodeError> {
-        let length = usize::try_from(self.u32()?).map_err(|_| DecodeError::Truncated)?;
-        if length > self.rest.len() {
-            return Err(DecodeError::Truncated);
-        }
+        let length = self.count(1)?;
         Ok(self.rest.split_to(length))
     }
 
@@ -121,16 +114,11 @@ impl Reader {
             .map_err(|_| DecodeError::Invalid("text"))
     }
 
-    /// Returns the number of unread bytes.
-    pub(crate) fn remaining(&self) -> usize {
-        self.rest.len()
-    }
-
     /// Reads a count of items that take at least `min_bytes` each. Fails if the remaining input cannot hold them.
     pub(crate) fn count(&mut self, min_bytes: usize) -> Result<usize, DecodeError> {
         let count = usize::try_from(self.u32()?).map_err(|_| DecodeError::Truncated)?;
         match count.checked_mul(min_bytes) {
-            Some(minimum) if minimum <= self.remaining() => Ok(count),
+            Some(minimum) if minimum <= self.rest.len() => Ok(count),
             _ => Err(DecodeError::Truncated),
         }
     }

@@ -188,11 +188,7 @@ impl Configuration {
             list.sort_by_key(|member| member.id);
             Self::check(list)?;
         }
-        let voter_ids: Vec<_> = members
-            .iter()
-            .filter(|m| m.role == Role::Voter)
-            .map(|m| m.id)
-            .collect();
+        let voter_ids: Vec<_> = voters(&members).map(|m| m.id).collect();
         if voter_ids.is_empty() {
             return Err(ConfigurationError::NoVoter);
         }
@@ -331,22 +327,12 @@ impl Configuration {
         let rank = |id| self.join_order.iter().position(|known| *known == id);
         members.sort_by_cached_key(|member| rank(member.id).unwrap_or(usize::MAX));
         let target = Self::in_join_order(members)?;
-        let voters = |c: &Self| -> Vec<(NodeId, Incarnation)> {
-            c.members
-                .iter()
-                .filter(|m| m.role == Role::Voter)
-                .map(|m| (m.id, m.incarnation))
-                .collect()
-        };
-        if voters(self) == voters(&target) {
+        let identity = |m: &Member| (m.id, m.incarnation);
+        let before = voters(&self.members).map(identity);
+        if before.eq(voters(&target.members).map(identity)) {
             return Ok(target);
         }
-        let outgoing = self
-            .members
-            .iter()
-            .filter(|m| m.role == Role::Voter)
-            .cloned()
-            .collect();
+        let outgoing = voters(&self.members).cloned().collect();
         Self::build(target.members_in_join_order().cloned().collect(), outgoing)
     }
 
@@ -409,15 +395,11 @@ impl Configuration {
         }
         let mut members = Vec::with_capacity(count);
         for _ in 0..count {
-            let id = reader.u64()?;
-            let role = Role::from_byte(reader.u8()?).ok_or(DecodeError::Invalid("role"))?;
-            let incarnation = reader.u64()?;
-            let address = reader.text()?;
             members.push(Member {
-                id,
-                role,
-                address,
-                incarnation,
+                id: reader.u64()?,
+                role: Role::from_byte(reader.u8()?).ok_or(DecodeError::Invalid("role"))?,
+                incarnation: reader.u64()?,
+                address: reader.text()?,
             });
         }
         Ok(members)
@@ -449,6 +431,10 @@ impl TryFrom<Parts> for Configuration {
     fn try_from(parts: Parts) -> Result<Self, ConfigurationError> {
         Self::build(parts.members, parts.outgoing)
     }
+}
+
+fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {
+    members.iter().filter(|m| m.role == Role::Voter)
 }
 
 fn find(sorted: &[Member], id: NodeId) -> Option<&Member> {

@@ -20,7 +20,7 @@
 //! quorum has responded within the maximum election timeout. Stepping down does not clear the vote of the term.
 
 use crate::action::{State, TransferOutcome};
-use crate::configuration::Configuration;
+use crate::configuration::Member;
 use crate::entry::{EntryKind, NodeId, Position, Term};
 use crate::message::Body;
 use crate::quorum::VoteResult;
@@ -53,17 +53,11 @@ impl Raft {
     /// incarnation.
     pub(crate) fn can_campaign(&self) -> bool {
         let id = self.options.id;
+        let is_own = |member: &Member| member.accepts(self.options.incarnation);
         let current = self.configurations.current().member(id);
-        let is_replaced = current.is_some_and(|member| !member.accepts(self.options.incarnation));
-        let is_voter = self
-            .configurations
-            .possibly_active(self.commit)
-            .any(|configuration| {
-                configuration.is_voter(id)
-                    && configuration
-                        .member(id)
-                        .is_some_and(|member| member.accepts(self.options.incarnation))
-            });
+        let is_replaced = !current.is_none_or(is_own);
+        let mut active = self.configurations.possibly_active(self.commit);
+        let is_voter = active.any(|it| it.is_voter(id) && it.member(id).is_some_and(is_own));
         // At `Term::MAX` the term cannot be incremented, and the vote for it may already be cast.
         let has_next_term = self.hard.term < Term::MAX;
         has_next_term
@@ -232,13 +226,8 @@ impl Raft {
 
     /// Tallies the votes and changes state if the election is decided.
     pub(crate) fn count_votes(&mut self) {
-        let votes = &self.votes;
-        match (
-            self.configurations
-                .current()
-                .vote_result(|id| votes.get(&id).copied()),
-            self.state,
-        ) {
+        let vote = |id| self.votes.get(&id).copied();
+        match (self.configurations.current().vote_result(vote), self.state) {
             (VoteResult::Won, State::PreCandidate) => self.campaign(false),
             (VoteResult::Won, State::Candidate) if self.saves.is_clean() => self.become_leader(),
             (VoteResult::Lost, State::PreCandidate | State::Candidate) => {
@@ -303,8 +292,7 @@ impl Raft {
         }
         self.serving = false;
         while let Some(progress) = self.progress.pop() {
-            let stream = progress.open_stream();
-            self.close_stream(stream);
+            self.close_stream(progress.open_stream());
         }
         self.uncommitted.clear();
         self.uncommitted_bytes = 0;
@@ -314,15 +302,7 @@ impl Raft {
 
     /// Returns the latest time by which a quorum had responded. This node counts as responding now.
     pub(crate) fn quorum_contact(&self) -> u64 {
-        let configuration: &Configuration = self.configurations.current();
-        configuration.quorum_reached(|id| {
-            if id == self.options.id {
-                self.now
-            } else {
-                self.progress_of(id)
-                    .map_or(0, |progress| progress.contact_at)
-            }
-        })
+        self.quorum_reached(self.now, |progress| progress.contact_at)
     }
 
     /// CheckQuorum: steps down if no quorum responds, so that clients look for the new leader.

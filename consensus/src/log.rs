@@ -134,8 +134,8 @@ impl Log {
     /// Removes the entries from `first` onwards in memory. The next flush overwrites them on disk.
     fn truncate(&mut self, first: Index) {
         self.terms.truncate(first);
-        while self.tail.back().is_some_and(|entry| entry.index >= first) {
-            self.pop_back();
+        while let Some(entry) = self.tail.pop_back_if(|entry| entry.index >= first) {
+            self.tail_bytes = self.tail_bytes.saturating_sub(entry.cost_bytes());
         }
         let kept = first.saturating_sub(1);
         self.durable = self.durable.min(kept);
@@ -144,27 +144,17 @@ impl Log {
         }
     }
 
-    fn pop_back(&mut self) {
-        if let Some(entry) = self.tail.pop_back() {
-            self.tail_bytes = self.tail_bytes.saturating_sub(entry.cost_bytes());
-        }
-    }
-
-    fn pop_front(&mut self) {
-        if let Some(entry) = self.tail.pop_front() {
+    /// Evicts the oldest entries, at most up to index `last`, until the tail fits into `limit_bytes`.
+    fn evict(&mut self, last: Index, limit_bytes: u64) {
+        while self.tail_bytes > limit_bytes
+            && let Some(entry) = self.tail.pop_front_if(|entry| entry.index <= last)
+        {
             self.tail_bytes = self.tail_bytes.saturating_sub(entry.cost_bytes());
         }
     }
 
     fn shrink_tail(&mut self) {
-        while self.tail_bytes > self.tail_limit_bytes
-            && self
-                .tail
-                .front()
-                .is_some_and(|entry| entry.index <= self.durable)
-        {
-            self.pop_front();
-        }
+        self.evict(self.durable, self.tail_limit_bytes);
     }
 
     /// Returns the sequence number and entries of the next write, if the log has changed since the last flush.
@@ -193,9 +183,8 @@ impl Log {
             return false;
         };
         write.done = true;
-        while let Some(front) = self.writes.front().filter(|write| write.done) {
+        while let Some(front) = self.writes.pop_front_if(|write| write.done) {
             self.durable = self.durable.max(front.covers);
-            self.writes.pop_front();
         }
         self.shrink_tail();
         true
@@ -262,9 +251,7 @@ impl Log {
     /// Discards the entries before `first`, which must be a retained index or one past the last.
     pub(crate) fn purge(&mut self, first: Index) {
         self.terms.purge(first);
-        while self.tail.front().is_some_and(|entry| entry.index < first) {
-            self.pop_front();
-        }
+        self.evict(first.saturating_sub(1), 0);
     }
 
     /// Empties the log after a snapshot is installed.

@@ -26,13 +26,14 @@ use crate::raft::Raft;
 use crate::recovery::Recovered;
 use crate::replication::progress::Progress;
 
+/// The empty placeholder of a node that has no configuration.
+static NONE: Configuration = Configuration::none();
+
 /// The history of configurations from the log's boundary onwards.
 #[derive(Debug)]
 pub(crate) struct Configurations {
     /// Sorted by index. The first is the configuration that is active at the boundary, if there is one.
     list: Vec<(Index, Configuration)>,
-    /// The empty placeholder, used while `list` is empty.
-    none: Configuration,
     /// Index of the latest configuration that was reported as committed.
     committed: Index,
 }
@@ -40,34 +41,23 @@ pub(crate) struct Configurations {
 impl Configurations {
     /// Loads the recovered configurations up to index `last`.
     pub(crate) fn new(recovered: &Recovered, last: Index) -> Self {
-        let base = recovered.configuration.iter();
-        let list = base
-            .chain(
-                recovered
-                    .configurations
-                    .iter()
-                    .filter(|(index, _)| *index <= last),
-            )
-            .cloned()
-            .collect();
+        let logged = recovered.configurations.iter().filter(|it| it.0 <= last);
+        let list = recovered.configuration.iter().chain(logged);
         Self {
-            list,
-            none: Configuration::none(),
+            list: list.cloned().collect(),
             committed: 0,
         }
     }
 
     /// Returns the active configuration and its index.
-    pub(crate) fn latest(&self) -> Option<(Index, &Configuration)> {
-        self.list
-            .last()
-            .map(|(index, configuration)| (*index, configuration))
+    pub(crate) fn latest(&self) -> Option<&(Index, Configuration)> {
+        self.list.last()
     }
 
     /// Returns the active configuration, or an empty one if there is none.
     pub(crate) fn current(&self) -> &Configuration {
         self.latest()
-            .map_or(&self.none, |(_, configuration)| configuration)
+            .map_or(&NONE, |(_, configuration)| configuration)
     }
 
     /// Returns the number of stored configurations.
@@ -77,28 +67,24 @@ impl Configurations {
 
     /// Returns the index of the active configuration, or zero if there is none.
     pub(crate) fn index(&self) -> Index {
-        self.latest().map_or(0, |(index, _)| index)
+        self.latest().map_or(0, |(index, _)| *index)
     }
 
     /// Returns the configuration that is active at `index`.
-    pub(crate) fn at(&self, index: Index) -> Option<(Index, &Configuration)> {
-        self.list
-            .iter()
-            .rev()
-            .find(|(from, _)| *from <= index)
-            .map(|(from, configuration)| (*from, configuration))
+    pub(crate) fn at(&self, index: Index) -> Option<&(Index, Configuration)> {
+        self.list.iter().rfind(|(from, _)| *from <= index)
+    }
+
+    /// Returns the number of configurations that were replaced at or before `index`.
+    fn replaced_by(&self, index: Index) -> usize {
+        let begun = self.list.partition_point(|(from, _)| *from <= index);
+        begun.saturating_sub(1)
     }
 
     /// Returns the configurations that may still be active on some node: the last committed one and all later ones.
     pub(crate) fn possibly_active(&self, commit: Index) -> impl Iterator<Item = &Configuration> {
-        let decided = self
-            .list
-            .partition_point(|(index, _)| *index <= commit)
-            .saturating_sub(1);
-        self.list
-            .iter()
-            .skip(decided)
-            .map(|(_, configuration)| configuration)
+        let active = self.list.iter().skip(self.replaced_by(commit));
+        active.map(|(_, configuration)| configuration)
     }
 
     fn push(&mut self, index: Index, configuration: Configuration) {
@@ -114,11 +100,7 @@ impl Configurations {
 
     /// Discards the configurations that were replaced at or before `boundary`.
     pub(crate) fn purge(&mut self, boundary: Index) {
-        let replaced = self
-            .list
-            .partition_point(|(index, _)| *index <= boundary)
-            .saturating_sub(1);
-        self.list.drain(..replaced);
+        self.list.drain(..self.replaced_by(boundary));
     }
 
     /// Replaces the history with a snapshot's configuration.
@@ -191,8 +173,7 @@ impl Raft {
     /// Handles a change of the active configuration.
     pub(crate) fn configuration_changed(&mut self) {
         self.metrics.configurations = self.metrics.configurations.saturating_add(1);
-        if let Some((index, configuration)) = self.configurations.latest() {
-            let configuration = configuration.clone();
+        if let Some((index, configuration)) = self.configurations.latest().cloned() {
             self.actions.push(Action::ConfigurationChanged {
                 index,
                 configuration,
@@ -225,8 +206,7 @@ impl Raft {
         }
         self.progress.sort_by_key(|progress| progress.id);
         for gone in before {
-            let stream = gone.open_stream();
-            self.close_stream(stream);
+            self.close_stream(gone.open_stream());
         }
     }
 
@@ -243,11 +223,7 @@ impl Raft {
     /// - [`Error::UnknownMember`], [`Error::InvalidChange`] or [`Error::InvalidConfiguration`] if the change is
     ///   invalid.
     pub fn change_membership(&mut self, now: u64, changes: &[Change]) -> Result<Position, Error> {
-        self.now = self.now.max(now);
-        self.require_leader()?;
-        if self.transfer.is_some() {
-            return Err(Error::Transferring);
-        }
+        self.admit_request(now)?;
         if !self.has_committed_in_term() {
             return Err(Error::NotReady);
         }
@@ -267,11 +243,9 @@ impl Raft {
     }
 
     fn make_change(&self, members: &mut Vec<Member>, change: &Change) -> Result<(), Error> {
-        let position_of =
-            |members: &Vec<Member>, id: NodeId| members.iter().position(|member| member.id == id);
         match change {
             Change::Add(member) => {
-                if position_of(members, member.id).is_some() {
+                if member_mut(members, member.id).is_ok() {
                     return Err(Error::InvalidChange("the member already exists"));
                 }
                 if self.configurations.current().member(member.id).is_some() {
@@ -288,17 +262,14 @@ impl Raft {
                 members.push(member.clone());
             }
             Change::Remove { id } => {
-                let at = position_of(members, *id).ok_or(Error::UnknownMember(*id))?;
-                members.remove(at);
+                member_mut(members, *id)?;
+                members.retain(|member| member.id != *id);
             }
             Change::SetAddress { id, address } => {
-                let at = position_of(members, *id).ok_or(Error::UnknownMember(*id))?;
-                if let Some(member) = members.get_mut(at) {
-                    member.address.clone_from(address);
-                }
+                member_mut(members, *id)?.address.clone_from(address);
             }
             Change::SetIncarnation { id, incarnation } => {
-                let at = position_of(members, *id).ok_or(Error::UnknownMember(*id))?;
+                let member = member_mut(members, *id)?;
                 if self.configurations.current().is_voter(*id) {
                     // A voter's votes and acknowledgements belong to its data directory. As an outgoing voter it would
                     // also have two incarnations.
@@ -306,15 +277,10 @@ impl Raft {
                         "a voter's data directory cannot be replaced",
                     ));
                 }
-                if let Some(member) = members.get_mut(at) {
-                    member.incarnation = *incarnation;
-                }
+                member.incarnation = *incarnation;
             }
             Change::SetRole { id, role } => {
-                let at = position_of(members, *id).ok_or(Error::UnknownMember(*id))?;
-                let Some(member) = members.get_mut(at) else {
-                    return Err(Error::UnknownMember(*id));
-                };
+                let member = member_mut(members, *id)?;
                 match (member.role, *role) {
                     (Role::Spare, Role::Voter) => {
                         return Err(Error::InvalidChange("a spare must become a standby first"));
@@ -375,16 +341,9 @@ impl Raft {
             self.become_follower(self.hard.term, None);
         }
     }
+}
 
-    pub(crate) const fn require_leader(&self) -> Result<(), Error> {
-        if self.halted {
-            return Err(Error::Halted);
-        }
-        match self.state {
-            State::Leader => Ok(()),
-            _ => Err(Error::NotLeader {
-                leader: self.leader,
-            }),
-        }
-    }
+fn member_mut(members: &mut [Member], id: NodeId) -> Result<&mut Member, Error> {
+    let found = members.iter_mut().find(|member| member.id == id);
+    found.ok_or(Error::UnknownMember(id))
 }

@@ -475,19 +475,41 @@ impl Raft {
         }
     }
 
+    /// Returns the peer's position in the progress list.
+    pub(crate) fn progress_index(&self, peer: NodeId) -> Option<usize> {
+        self.progress.binary_search_by_key(&peer, |it| it.id).ok()
+    }
+
     pub(crate) fn progress_mut(&mut self, peer: NodeId) -> Option<&mut Progress> {
-        let at = self
-            .progress
-            .binary_search_by_key(&peer, |progress| progress.id)
-            .ok()?;
+        let at = self.progress_index(peer)?;
         self.progress.get_mut(at)
     }
 
     pub(crate) fn progress_of(&self, peer: NodeId) -> Option<&Progress> {
-        let at = self
-            .progress
-            .binary_search_by_key(&peer, |progress| progress.id)
-            .ok()?;
-        self.progress.get(at)
+        self.progress.get(self.progress_index(peer)?)
+    }
+
+    /// Returns the greatest value that a quorum has reached, given this node's `own` and that of each peer.
+    pub(crate) fn quorum_reached(&self, own: u64, of_peer: impl Fn(&Progress) -> u64) -> u64 {
+        self.configurations.current().quorum_reached(|id| {
+            if id == self.options.id {
+                own
+            } else {
+                self.progress_of(id).map_or(0, &of_peer)
+            }
+        })
+    }
+
+    /// Advances the clock, and checks that this node is a leader that accepts requests.
+    pub(crate) fn admit_request(&mut self, now: u64) -> Result<(), Error> {
+        self.now = self.now.max(now);
+        match self.state {
+            _ if self.halted => Err(Error::Halted),
+            State::Leader if self.transfer.is_some() => Err(Error::Transferring),
+            State::Leader => Ok(()),
+            _ => Err(Error::NotLeader {
+                leader: self.leader,
+            }),
+        }
     }
 }

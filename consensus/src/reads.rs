@@ -231,7 +231,7 @@ impl Raft {
     /// [`has_acknowledged`](Self::has_acknowledged).
     pub fn probe_peers(&mut self, now: u64) -> u64 {
         self.now = self.now.max(now);
-        if self.require_leader().is_ok() {
+        if !self.halted && self.is_leader() {
             self.begin_round();
         }
         self.reads.round
@@ -299,31 +299,13 @@ impl Raft {
             return;
         }
         let round = self.reads.round;
-        let confirmed = self.configurations.current().quorum_reached(|id| {
-            if id == self.options.id {
-                round
-            } else {
-                self.progress_of(id)
-                    .map_or(0, |progress| progress.acked_round)
-            }
-        });
-        let confirmed = confirmed.min(round);
-        while let Some(&(_, at)) = self
-            .reads
-            .started
-            .front()
-            .filter(|(number, _)| *number <= confirmed)
-        {
+        let acknowledged = self.quorum_reached(round, |progress| progress.acked_round);
+        let confirmed = acknowledged.min(round);
+        while let Some((_, at)) = self.reads.started.pop_front_if(|it| it.0 <= confirmed) {
             self.reads.confirmed_at = Some(at);
-            self.reads.started.pop_front();
         }
-        while let Some(&(_, token, index)) = self
-            .reads
-            .inflight
-            .front()
-            .filter(|(number, ..)| *number <= confirmed)
+        while let Some((_, token, index)) = self.reads.inflight.pop_front_if(|it| it.0 <= confirmed)
         {
-            self.reads.inflight.pop_front();
             self.confirm_read(token, index);
         }
     }

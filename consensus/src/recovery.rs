@@ -138,15 +138,11 @@ impl Recovered {
 
     /// Checks that the fields are consistent, so that a node never starts from corrupt state.
     pub(crate) fn validate(&self) -> Result<(), Error> {
-        let runs_ascend = self.terms.windows(2).all(|pair| match pair {
-            [a, b] => a.first < b.first && a.term < b.term,
-            _ => true,
-        });
+        let runs_ascend = self
+            .terms
+            .is_sorted_by(|a, b| a.first < b.first && a.term < b.term);
         let first = self.boundary.index.checked_add(1);
-        let configs_ascend = self.configurations.windows(2).all(|pair| match pair {
-            [a, b] => a.0 < b.0,
-            _ => true,
-        });
+        let configs_ascend = self.configurations.is_sorted_by(|a, b| a.0 < b.0);
         let in_log = |index: Index| index > self.boundary.index && index <= self.last_index;
         let rules = [
             (first.is_some(), "the log's boundary is the maximum index"),

@@ -71,34 +71,25 @@ impl Raft {
         now: u64,
         payloads: impl IntoIterator<Item = Bytes>,
     ) -> Result<Proposed, Error> {
-        self.now = self.now.max(now);
-        self.require_leader()?;
-        if self.transfer.is_some() {
-            return Err(Error::Transferring);
-        }
+        self.admit_request(now)?;
         let before = self.log.last().index;
         let (mut index, term) = (before, self.hard.term);
-        let mut bytes = 0_u64;
+        let entry = |payload| {
+            index = index.saturating_add(1);
+            Entry {
+                index,
+                term,
+                kind: EntryKind::Normal,
+                payload,
+            }
+        };
+        let entries: Vec<Entry> = payloads.into_iter().map(entry).collect();
         let limit_bytes = self.options.max_entry_bytes;
-        let mut oversized = false;
-        let entries: Vec<Entry> = payloads
-            .into_iter()
-            .map(|payload| {
-                index = index.saturating_add(1);
-                oversized |= payload.len() as u64 > limit_bytes;
-                let entry = Entry {
-                    index,
-                    term,
-                    kind: EntryKind::Normal,
-                    payload,
-                };
-                bytes = bytes.saturating_add(entry.cost_bytes());
-                entry
-            })
-            .collect();
-        if oversized {
+        let is_oversized = |entry: &Entry| entry.payload.len() as u64 > limit_bytes;
+        if entries.iter().any(is_oversized) {
             return Err(Error::TooLarge { limit_bytes });
         }
+        let bytes = cost_bytes(&entries);
         let total = self.uncommitted_bytes.saturating_add(bytes);
         if self.uncommitted_bytes > 0 && total > self.options.max_uncommitted_bytes {
             self.metrics.proposals_refused_full =
@@ -211,14 +202,8 @@ impl Raft {
 
     pub(crate) fn on_log_read(&mut self, token: u64, entries: Vec<Entry>) {
         let next_seq = self.next_seq;
-        let Some(at) = self
-            .progress
-            .iter()
-            .position(|progress| progress.reading == Some(token))
-        else {
-            return;
-        };
-        let Some(progress) = self.progress.get_mut(at) else {
+        let mut peers = self.progress.iter_mut().enumerate();
+        let Some((at, progress)) = peers.find(|(_, it)| it.reading == Some(token)) else {
             return;
         };
         progress.reading = None;
@@ -284,10 +269,7 @@ impl Raft {
         self.metrics.rejections_received = self.metrics.rejections_received.saturating_add(1);
         let possible_match = self.log.find_conflict_by_term(hint);
         let (boundary, next_seq) = (self.log.boundary().index, self.next_seq);
-        let Ok(at) = self
-            .progress
-            .binary_search_by_key(&from, |progress| progress.id)
-        else {
+        let Some(at) = self.progress_index(from) else {
             return;
         };
         let Some(progress) = self.progress.get_mut(at) else {
@@ -360,13 +342,7 @@ impl Raft {
             return;
         }
         let durable = self.log.durable();
-        let reached = self.configurations.current().quorum_reached(|id| {
-            if id == self.options.id {
-                durable
-            } else {
-                self.progress_of(id).map_or(0, |progress| progress.matched)
-            }
-        });
+        let reached = self.quorum_reached(durable, |progress| progress.matched);
         if reached > self.commit && self.log.term(reached) == Some(self.hard.term) {
             self.commit_to(reached);
         }
@@ -387,8 +363,7 @@ impl Raft {
             "a leader commits what no quorum holds, or an entry of an earlier term"
         );
         self.commit = index;
-        while let Some(&(_, bytes)) = self.uncommitted.front().filter(|(last, _)| *last <= index) {
-            self.uncommitted.pop_front();
+        while let Some((_, bytes)) = self.uncommitted.pop_front_if(|(last, _)| *last <= index) {
             self.uncommitted_bytes = self.uncommitted_bytes.saturating_sub(bytes);
         }
         self.release_reads_of_term();

@@ -157,12 +157,12 @@ impl Raft {
     #[must_use]
     pub fn snapshot_meta(&self, id: u64, index: Index) -> Option<SnapshotMeta> {
         let position = self.log.position(index).filter(|_| index <= self.applied)?;
-        let (configuration_index, configuration) = self.configurations.at(index)?;
+        let (configuration_index, configuration) = self.configurations.at(index)?.clone();
         Some(SnapshotMeta {
             id,
             position,
             configuration_index,
-            configuration: configuration.clone(),
+            configuration,
         })
     }
 

@@ -171,11 +171,8 @@ impl Raft {
 
     /// Clears the claim once the durable log is at least as up to date as the claim.
     pub(crate) fn check_claim(&mut self) {
-        let Some(claim) = self.hard.claim else { return };
-        if self
-            .log
-            .position(self.log.durable())
-            .is_some_and(|durable| durable >= claim)
+        if let Some(claim) = self.hard.claim
+            && self.log.position(self.log.durable()) >= Some(claim)
         {
             self.hard.claim = None;
             self.saves.mark_dirty();

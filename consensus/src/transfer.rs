@@ -29,11 +29,7 @@ impl Raft {
     /// - [`Error::Transferring`] if another transfer is in progress.
     /// - [`Error::InvalidTarget`] if the target is not another voter that has responded recently.
     pub fn transfer(&mut self, now: u64, target: Option<NodeId>) -> Result<NodeId, Error> {
-        self.now = self.now.max(now);
-        self.require_leader()?;
-        if self.transfer.is_some() {
-            return Err(Error::Transferring);
-        }
+        self.admit_request(now)?;
         let chosen = match target {
             Some(id) => self
                 .progress_of(id)
@@ -72,17 +68,10 @@ impl Raft {
     /// Sends `TimeoutNow` once the target has caught up. Repeated with every heartbeat, because the message may be
     /// lost.
     pub(crate) fn push_transfer(&mut self) {
-        let Some(transfer) = self
-            .transfer
-            .as_ref()
-            .filter(|_| self.state == State::Leader)
-        else {
-            return;
-        };
-        let target = transfer.target;
-        if self
-            .progress_of(target)
-            .is_some_and(|progress| progress.matched == self.log.last().index)
+        if let Some(Transfer { target, .. }) = self.transfer
+            && self.is_leader()
+            && let Some(progress) = self.progress_of(target)
+            && progress.matched == self.log.last().index
         {
             self.reads.forfeit_lease();
             self.send(target, Body::TimeoutNow);

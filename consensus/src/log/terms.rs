@@ -50,10 +50,7 @@ impl Terms {
             return None;
         }
         let after = self.runs.partition_point(|run| run.first <= index);
-        after
-            .checked_sub(1)
-            .and_then(|at| self.runs.get(at))
-            .map(|run| run.term)
+        Some(self.runs.get(after.checked_sub(1)?)?.term)
     }
 
     pub(crate) fn push(&mut self, term: Term) {

@@ -96,19 +96,16 @@ pub fn decode_shared(bytes: Bytes) -> Result<Message, DecodeError> {
     let mut reader = Reader::new(bytes);
     reader.version(VERSION)?;
     let kind = reader.u8()?;
-    let cluster = reader.u128()?;
-    let (from, incarnation, to, term) =
-        (reader.u64()?, reader.u64()?, reader.u64()?, reader.u64()?);
-    let body = decode_body(kind, &mut reader)?;
+    let message = Message {
+        cluster: reader.u128()?,
+        from: reader.u64()?,
+        incarnation: reader.u64()?,
+        to: reader.u64()?,
+        term: reader.u64()?,
+        body: decode_body(kind, &mut reader)?,
+    };
     reader.finish()?;
-    Ok(Message {
-        cluster,
-        from,
-        incarnation,
-        to,
-        term,
-        body,
-    })
+    Ok(message)
 }
 
 const fn kind(body: &Body) -> u8 {
@@ -276,13 +273,7 @@ fn decode_body(kind: u8, reader: &mut Reader) -> Result<Body, DecodeError> {
         APPEND_RESPONSE => {
             let seq = reader.u64()?;
             let outcome = match (reader.u8()?, position(reader)?) {
-                (
-                    0,
-                    Position {
-                        index: matched,
-                        term: 0,
-                    },
-                ) => AppendOutcome::Accepted { matched },
+                (0, end) if end.term == 0 => AppendOutcome::Accepted { matched: end.index },
                 (1, hint) => AppendOutcome::Rejected { hint },
                 (2, Position::ZERO) => AppendOutcome::StaleTerm,
                 _ => return Err(DecodeError::Invalid("outcome")),
@@ -302,15 +293,11 @@ fn decode_body(kind: u8, reader: &mut Reader) -> Result<Body, DecodeError> {
             weight: reader.u32()?,
         },
         SNAPSHOT => {
-            let id = reader.u64()?;
-            let position = position(reader)?;
-            let configuration_index = reader.u64()?;
-            let configuration = Configuration::decode(&reader.bytes()?)?;
             let meta = SnapshotMeta {
-                id,
-                position,
-                configuration_index,
-                configuration,
+                id: reader.u64()?,
+                position: position(reader)?,
+                configuration_index: reader.u64()?,
+                configuration: Configuration::decode(&reader.bytes()?)?,
             };
             let (offset, done) = (reader.u64()?, reader.flag()?);
             Body::Snapshot {
@@ -339,14 +326,11 @@ fn decode_append(reader: &mut Reader) -> Result<Body, DecodeError> {
     let mut index = prev.index;
     for _ in 0..count {
         index = index.checked_add(1).ok_or(DecodeError::Invalid("index"))?;
-        let term = reader.u64()?;
-        let kind = EntryKind::from_byte(reader.u8()?).ok_or(DecodeError::Invalid("entry kind"))?;
-        let payload = reader.bytes()?;
         entries.push(Entry {
             index,
-            term,
-            kind,
-            payload,
+            term: reader.u64()?,
+            kind: EntryKind::from_byte(reader.u8()?).ok_or(DecodeError::Invalid("entry kind"))?,
+            payload: reader.bytes()?,
         });
     }
     Ok(Body::Append {

@@ -160,12 +160,7 @@ impl Progress {
     /// Records that the peer has persisted the log up to `matched`.
     pub(crate) fn accepted(&mut self, matched: Index) {
         self.matched = self.matched.max(matched);
-        while let Some(&(_, bytes)) = self
-            .inflight
-            .front()
-            .filter(|(last, _)| *last <= self.matched)
-        {
-            self.inflight.pop_front();
+        while let Some((_, bytes)) = self.inflight.pop_front_if(|it| it.0 <= self.matched) {
             self.inflight_bytes = self.inflight_bytes.saturating_sub(bytes);
         }
         self.next = self.next.max(self.matched.saturating_add(1));

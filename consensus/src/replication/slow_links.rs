@@ -8,7 +8,6 @@ use crate::action::State;
 use crate::entry::NodeId;
 use crate::message::{AppendOutcome, Body};
 use crate::raft::Raft;
-use crate::replication::progress::Mode;
 
 /// The sequence number of a keepalive: an append response that acknowledges nothing. No append has this number, so
 /// leaders of earlier versions also take it as contact only.
@@ -54,9 +53,7 @@ impl Raft {
     /// Restarts the timeout of the snapshot chunks that are in flight to `peer`.
     pub(crate) fn postpone_retransmission(&mut self, peer: NodeId) {
         let now = self.now;
-        if let Some(progress) = self.progress_mut(peer)
-            && let Mode::Snapshot(send) = &mut progress.mode
-        {
+        if let Some(send) = self.snapshot_to(peer) {
             send.note_in_transit(now);
         }
     }

@@ -149,11 +149,7 @@ impl Raft {
         if !self.log.is_fully_persisted() || !self.chunk_writes.is_empty() {
             return;
         }
-        let last = self
-            .incoming
-            .as_mut()
-            .and_then(|incoming| incoming.last.take());
-        if let Some(data) = last {
+        if let Some(data) = self.incoming.as_mut().and_then(|it| it.last.take()) {
             self.write_chunk(data, true);
         }
     }

@@ -1,7 +1,6 @@
 //! The leader side of a snapshot transfer: reading, sending and retransmitting chunks.
 
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::action::Action;
@@ -158,8 +157,7 @@ impl OutgoingSnapshot {
     fn advance(&mut self, to: u64, now: u64, options: &Options) {
         self.offset = to;
         let mut arrived = 0_usize;
-        while self.ends.front().is_some_and(|end| *end <= to) {
-            self.ends.pop_front();
+        while self.ends.pop_front_if(|end| *end <= to).is_some() {
             arrived = arrived.saturating_add(1);
         }
         if to > self.next {
@@ -242,11 +240,16 @@ impl Raft {
     }
 
     fn sending_to(&mut self, peer: NodeId) -> Option<(&mut Progress, &Options)> {
-        let at = self
-            .progress
-            .binary_search_by_key(&peer, |progress| progress.id)
-            .ok()?;
+        let at = self.progress_index(peer)?;
         Some((self.progress.get_mut(at)?, &self.options))
+    }
+
+    /// Returns the transfer to a peer that is receiving a snapshot.
+    pub(crate) fn snapshot_to(&mut self, peer: NodeId) -> Option<&mut OutgoingSnapshot> {
+        match &mut self.progress_mut(peer)?.mode {
+            Mode::Snapshot(send) => Some(send),
+            _ => None,
+        }
     }
 
     fn reader_of(&mut self, token: u64) -> Option<(NodeId, &mut OutgoingSnapshot)> {
@@ -354,11 +357,7 @@ impl Raft {
 
     /// Retransmits from the peer's last acknowledged offset.
     fn resume_snapshot(&mut self, peer: NodeId) {
-        if let Some(Progress {
-            mode: Mode::Snapshot(send),
-            ..
-        }) = self.progress_mut(peer)
-        {
+        if let Some(send) = self.snapshot_to(peer) {
             send.resume();
             self.metrics.snapshots_resumed = self.metrics.snapshots_resumed.saturating_add(1);
             self.request_chunk(peer);
@@ -368,10 +367,7 @@ impl Raft {
     /// Retries a stalled transfer to a responsive peer, after chunks were lost or a read failed.
     pub(crate) fn retry_snapshot(&mut self, peer: NodeId) {
         let (now, timeout) = (self.now, self.options.election_timeout_max_ms);
-        let Some(progress) = self.progress_mut(peer) else {
-            return;
-        };
-        let Mode::Snapshot(send) = &progress.mode else {
+        let Some(send) = self.snapshot_to(peer) else {
             return;
         };
         let overdue = send
@@ -390,17 +386,13 @@ impl Raft {
             .options
             .election_timeout_max_ms
             .saturating_mul(STREAM_IDLE_TIMEOUTS);
-        let now = self.now;
-        let mut closed = Vec::new();
         for progress in &mut self.progress {
             if let Mode::Snapshot(send) = &mut progress.mode
-                && now > progress.contact_at.saturating_add(timeout)
+                && self.now > progress.contact_at.saturating_add(timeout)
+                && let Some(id) = send.restart()
             {
-                closed.push(send.restart());
+                self.actions.push(Action::CloseSnapshot { id });
             }
-        }
-        for stream in closed {
-            self.close_stream(stream);
         }
     }
 
