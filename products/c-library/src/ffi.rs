@@ -5,7 +5,6 @@
 //! value outlives the call.
 
 use std::ffi::{CStr, OsStr, c_char, c_int, c_ulonglong, c_void};
-use std::fmt;
 use std::mem::MaybeUninit;
 use std::os::fd::{FromRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
@@ -32,33 +31,25 @@ pub(crate) type Flag = u8;
 pub(crate) struct CStrPtr(*const c_char);
 
 impl CStrPtr {
-    fn bytes(&self) -> Option<&[u8]> {
+    fn bytes(&self, name: &str) -> Result<&[u8], Error> {
         if self.0.is_null() {
-            return None;
+            return Err(Error::misuse(format!("the {name} is NULL")));
         }
         // SAFETY: callers pass a NUL-terminated string that is valid for the whole call, and this value does not
         // outlive the call.
         let text = unsafe { CStr::from_ptr(self.0) };
-        Some(text.to_bytes())
+        Ok(text.to_bytes())
     }
 
     /// Copies the string. `name` describes it in the error if it is NULL or not UTF-8.
     pub(crate) fn read(&self, name: &str) -> Result<String, Error> {
-        let bytes = self
-            .bytes()
-            .ok_or_else(|| Error::misuse(format!("the {name} is NULL")))?;
-        let text = std::str::from_utf8(bytes);
-        Ok(text
-            .map_err(|_| Error::misuse(format!("the {name} is not UTF-8")))?
-            .to_owned())
+        String::from_utf8(self.bytes(name)?.to_vec())
+            .map_err(|_| Error::misuse(format!("the {name} is not UTF-8")))
     }
 
     /// Borrows the string as a path, which need not be UTF-8.
     pub(crate) fn read_path(&self, name: &str) -> Result<&Path, Error> {
-        let bytes = self
-            .bytes()
-            .ok_or_else(|| Error::misuse(format!("the {name} is NULL")))?;
-        Ok(Path::new(OsStr::from_bytes(bytes)))
+        Ok(Path::new(OsStr::from_bytes(self.bytes(name)?)))
     }
 }
 
@@ -151,7 +142,7 @@ pub(crate) type ConnectFunction = Option<
 >;
 
 /// A connect callback and its user argument.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct Connector {
     function: unsafe extern "C" fn(*mut c_void, *const c_char, *mut c_int) -> c_int,
     argument: *mut c_void,
@@ -162,12 +153,6 @@ pub(crate) struct Connector {
 unsafe impl Send for Connector {}
 // SAFETY: as above.
 unsafe impl Sync for Connector {}
-
-impl fmt::Debug for Connector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Connector")
-    }
-}
 
 impl Connector {
     pub(crate) fn new(function: ConnectFunction, argument: *mut c_void) -> Option<Self> {

@@ -34,16 +34,9 @@ fn set(node: *mut Opaque, change: impl FnOnce(&mut Settings) -> Result<(), Error
     with(node, |node| node.set(change))
 }
 
-/// Validates a setting that has no effect here. The call succeeds only if dqlite would accept the value in the current
-/// state.
-fn check(node: *mut Opaque, is_right: bool, rule: &str) -> c_int {
-    set(node, |_| {
-        if is_right {
-            Ok(())
-        } else {
-            Err(Error::misuse(rule))
-        }
-    })
+/// Accepts a setting that has no effect here, if dqlite would accept it in the current state.
+fn ignore(node: *mut Opaque) -> c_int {
+    set(node, |_| Ok(()))
 }
 
 pub(crate) fn version_number() -> c_int {
@@ -100,26 +93,18 @@ pub(crate) fn node_set_connect_func(
     })
 }
 
-pub(crate) fn node_set_network_latency(node: *mut Opaque, nanoseconds: c_ulonglong) -> c_int {
-    set_latency(
-        node,
-        nanoseconds / NS_PER_MS,
-        nanoseconds <= MS_PER_HOUR * NS_PER_MS,
-    )
-}
-
 pub(crate) fn node_set_network_latency_ms(node: *mut Opaque, milliseconds: c_uint) -> c_int {
-    set_latency(node, milliseconds.into(), true)
+    node_set_network_latency(node, u64::from(milliseconds) * NS_PER_MS)
 }
 
 /// dqlite starts an election after 15 to 30 latencies without a leader, and Ferrolite after 40 to 80, so the value is
 /// scaled by 3/8.
-fn set_latency(node: *mut Opaque, ms: u64, is_exact: bool) -> c_int {
+pub(crate) fn node_set_network_latency(node: *mut Opaque, nanoseconds: c_ulonglong) -> c_int {
     set(node, |settings| {
-        if !is_exact || !(1..=MS_PER_HOUR).contains(&ms) {
+        if !(NS_PER_MS..=MS_PER_HOUR * NS_PER_MS).contains(&nanoseconds) {
             return Err(Error::misuse("the latency must be from 1 ms to one hour"));
         }
-        settings.options.latency = Duration::from_millis(ms) * 3 / 8;
+        settings.options.latency = Duration::from_millis(nanoseconds / NS_PER_MS) * 3 / 8;
         Ok(())
     })
 }
@@ -158,15 +143,18 @@ pub(crate) fn node_set_snapshot_params_v2(
     trailing: c_uint,
     strategy: c_int,
 ) -> c_int {
-    check(
-        node,
-        trailing >= MIN_TRAILING.max(threshold) && (0..=1).contains(&strategy),
-        "snapshot_trailing must be at least 4 and at least snapshot_threshold, and trailing_strategy must be 0 or 1",
-    )
+    set(node, |_| {
+        if trailing >= MIN_TRAILING.max(threshold) && (0..=1).contains(&strategy) {
+            return Ok(());
+        }
+        Err(Error::misuse(
+            "snapshot_trailing must be at least 4 and at least snapshot_threshold, and trailing_strategy must be 0 or 1",
+        ))
+    })
 }
 
 pub(crate) fn node_set_snapshot_compression(node: *mut Opaque, _enabled: Flag) -> c_int {
-    check(node, true, "")
+    ignore(node)
 }
 
 pub(crate) fn node_set_block_size(node: *mut Opaque, size: usize) -> c_int {
@@ -182,15 +170,15 @@ pub(crate) fn node_set_block_size(node: *mut Opaque, size: usize) -> c_int {
 }
 
 pub(crate) fn node_set_pool_thread_count(node: *mut Opaque, _count: c_uint) -> c_int {
-    check(node, true, "")
+    ignore(node)
 }
 
 pub(crate) fn node_set_auto_recovery(node: *mut Opaque, _enabled: Flag) -> c_int {
-    check(node, true, "")
+    ignore(node)
 }
 
 pub(crate) fn node_enable_disk_mode(node: *mut Opaque) -> c_int {
-    check(node, true, "")
+    ignore(node)
 }
 
 pub(crate) fn node_enable_role_management(node: *mut Opaque) -> c_int {

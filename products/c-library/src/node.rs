@@ -305,13 +305,9 @@ impl Embedded {
 
     /// Returns the reason why a running node has halted, or else the message of the last failed call.
     pub(crate) fn failure(&self) -> *const c_char {
-        let given_up = match &*self.phase.lock() {
-            Phase::Running(running) => running.node.failure(),
-            _ => None,
-        };
-        match given_up {
-            Some(reason) => self.intern(&format!("the node has stopped: {reason}")),
-            None => self.intern(&self.failure.lock()),
+        match self.with_running(Node::failure) {
+            Ok(Some(reason)) => self.intern(&format!("the node has stopped: {reason}")),
+            _ => self.intern(&self.failure.lock()),
         }
     }
 
