@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ferrolite_client::Value;
 use ferrolite_node::functions::{
-    self, Arguments, Arity, ClientFunctions, Declared, Definition, FunctionKind,
+    self, Arguments, ClientFunctions, Declared, Definition, FunctionKind,
 };
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
@@ -66,10 +66,8 @@ fn with_arguments<T>(
 /// A scalar function, or the factory of an aggregate's state, which has the methods `step` and `finalize`.
 #[pyclass(frozen, module = "ferrolite._native")]
 pub(crate) struct Function {
-    name: String,
-    arity: Arity,
-    kind: FunctionKind,
-    is_aggregate: bool,
+    /// It has no location, because it runs in this process.
+    declared: Declared,
     callable: Arc<Py<PyAny>>,
 }
 
@@ -83,45 +81,37 @@ impl Function {
         is_aggregate: bool,
         callable: Py<PyAny>,
     ) -> Self {
-        Self {
+        let declared = Declared {
+            location: String::new(),
             name,
-            arity: (arity.0..=arity.1.unwrap_or(usize::MAX)).into(),
+            arity: arity.0..=arity.1.unwrap_or(usize::MAX),
             kind: match is_deterministic {
                 true => FunctionKind::Deterministic,
                 false => FunctionKind::Volatile,
             },
             is_aggregate,
-            callable: Arc::new(callable),
-        }
+        };
+        let callable = Arc::new(callable);
+        Self { declared, callable }
     }
 }
 
 impl Function {
     /// Returns the function that calls one of another process. `relay` receives its location, name and kind first. This needs no GIL.
     pub(crate) fn relayed(relay: &Arc<Py<PyAny>>, declared: &Declared) -> Definition {
-        let function = Self {
-            name: declared.name.clone(),
-            arity: declared.arity.clone().into(),
-            kind: declared.kind,
-            is_aggregate: declared.is_aggregate,
-            callable: Arc::clone(relay),
-        };
         let (location, name) = (declared.location.as_str(), declared.name.as_str());
-        function.with_leading(vec![
-            location.into(),
-            name.into(),
-            declared.is_aggregate.into(),
-        ])
+        let leading = vec![location.into(), name.into(), declared.is_aggregate.into()];
+        Self::define(declared, Arc::clone(relay), leading)
     }
 
     pub(crate) fn definition(&self) -> Definition {
-        self.with_leading(Vec::new())
+        Self::define(&self.declared, Arc::clone(&self.callable), Vec::new())
     }
 
-    fn with_leading(&self, leading: Vec<Value>) -> Definition {
-        let (arity, callable) = (self.arity.clone(), Arc::clone(&self.callable));
-        if !self.is_aggregate {
-            return Definition::scalar(&self.name, arity, self.kind, move |arguments| {
+    fn define(declared: &Declared, callable: Arc<Py<PyAny>>, leading: Vec<Value>) -> Definition {
+        let (name, arity, kind) = (&declared.name, declared.arity.clone(), declared.kind);
+        if !declared.is_aggregate {
+            return Definition::scalar(name, arity, kind, move |arguments| {
                 with_arguments(&leading, arguments, |values| {
                     converted(&callable.bind(values.py()).call1(values)?)
                 })
@@ -137,7 +127,7 @@ impl Function {
                 state.call_method1(values.py(), "step", values).map(drop)
             })
         };
-        Definition::aggregate(&self.name, arity, self.kind, begin, step, |state| {
+        Definition::aggregate(name, arity, kind, begin, step, |state| {
             let state = state?;
             in_python(|py| converted(&state.into_bound(py).call_method0("finalize")?))
         })

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import importlib
 import os
 import sys
@@ -12,7 +13,6 @@ from ._settings import Access, File, is_url, parse_url
 
 # The URL for each absolute path.
 _urls: dict[str, str] = {}
-_dump: list[Any] = []
 
 
 def install(paths: Mapping[File, str] | None = None) -> None:
@@ -34,19 +34,18 @@ def install(paths: Mapping[File, str] | None = None) -> None:
     sys.modules["sqlite3"] = package
 
 
+@functools.cache
 def standard_dump() -> Any:
     """Returns the standard library's sqlite3.dump, also if the name sqlite3 means this package."""
-    if not _dump:
-        from importlib import machinery, util
+    from importlib import machinery, util
 
-        package = machinery.PathFinder.find_spec("sqlite3")
-        spec = package and machinery.PathFinder.find_spec("sqlite3.dump", package.submodule_search_locations)
-        if spec is None or spec.loader is None:
-            raise ModuleNotFoundError("this Python has no sqlite3.dump")
-        module = util.module_from_spec(spec)
-        spec.loader.exec_module(module)
-        _dump.append(module)
-    return _dump[0]
+    package = machinery.PathFinder.find_spec("sqlite3")
+    spec = package and machinery.PathFinder.find_spec("sqlite3.dump", package.submodule_search_locations)
+    if spec is None or spec.loader is None:
+        raise ModuleNotFoundError("this Python has no sqlite3.dump")
+    module = util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
 
 
 def url_for(path: str) -> str | None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
-from collections.abc import Iterator
 
 from django.core.exceptions import ImproperlyConfigured
 from django.db.backends.sqlite3 import creation
@@ -30,11 +29,9 @@ class DatabaseCreation(creation.DatabaseCreation):
         wanted: str = settings["TEST"]["NAME"] or f"test_{_database_of(name)}"
         return with_database(name, wanted) if is_url(name) and not is_url(wanted) else wanted
 
-    @contextlib.contextmanager
-    def _cluster(self, name: str) -> Iterator[ferrolite.Connection]:
+    def _cluster(self, name: str) -> contextlib.closing[ferrolite.Connection]:
         options = self.connection.get_connection_params() | {"database": name}
-        with contextlib.closing(ferrolite.connect(**options)) as connection:
-            yield connection
+        return contextlib.closing(ferrolite.connect(**options))
 
     def _exists(self, name: str) -> bool:
         if not self.connection.is_in_cluster():
