@@ -75,13 +75,16 @@ struct Statement {
 
 impl Statement {
     fn add(&mut self, other: &Self) {
+        // Another node may have run the statement before an index existed.
+        if other.calls > self.calls {
+            self.scans = other.scans;
+        }
         self.calls = self.calls.saturating_add(other.calls);
         self.errors = self.errors.saturating_add(other.errors);
         self.conflicts = self.conflicts.saturating_add(other.conflicts);
         self.total_micros = self.total_micros.saturating_add(other.total_micros);
         self.rows_read = self.rows_read.saturating_add(other.rows_read);
         self.max_micros = self.max_micros.max(other.max_micros);
-        self.scans |= other.scans;
     }
 
     fn figure(&self, order: Order) -> u64 {
@@ -189,4 +192,25 @@ pub(crate) async fn run(args: StatementsArgs) -> Result<()> {
         report.push(row);
     }
     report.print(ReportFormat::Table)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_plan_is_that_of_the_node_with_more_calls() {
+        let statement = |calls, scans| Statement {
+            calls,
+            scans,
+            ..Statement::default()
+        };
+        for (mut sum, other) in [
+            (statement(1, true), statement(9, false)),
+            (statement(9, false), statement(1, true)),
+        ] {
+            sum.add(&other);
+            assert_eq!(sum, statement(10, false));
+        }
+    }
 }
