@@ -15,8 +15,6 @@ use crate::Program;
 const UPDATE: &str = "UPDATE_GOLDENFILES=1 cargo test -p ferrolite --lib reference";
 const END: &str = "<!-- End of generated text. -->\n";
 const LINE_WIDTH: usize = 120;
-/// Option name suffixes and the units that they stand for.
-const UNITS: [(&str, &str); 3] = [("-ms", "ms"), ("-mib", "MiB"), ("-hours", "hours")];
 
 fn program() -> Command {
     let mut program = Program::command().disable_help_subcommand(true);
@@ -196,14 +194,6 @@ fn commands() -> String {
 fn serve_options() -> String {
     let program = program();
     let rows = arguments(program.find_subcommand("serve").unwrap()).map(|arg| {
-        let long = arg.get_long().unwrap();
-        let key = if long == "config" {
-            String::new()
-        } else {
-            code(long)
-        };
-        let unit = UNITS.iter().find(|(suffix, _)| long.ends_with(suffix));
-        let unit = unit.map_or("", |(_, unit)| unit).to_owned();
         let (mut description, mut default) = describe(arg);
         if !arg.get_action().takes_values() {
             default = code("false");
@@ -211,9 +201,9 @@ fn serve_options() -> String {
         if arg.get_env().is_some() {
             write!(description, " Environment variable: {}.", variable(arg)).unwrap();
         }
-        [code(&arg.to_string()), key, unit, default, description]
+        [code(&arg.to_string()), default, description]
     });
-    table(["Option", "Key", "Unit", "Default", "Description"], rows)
+    table(["Option", "Default", "Description"], rows)
 }
 
 fn assert_current(page: &str, generated: &str) {
