@@ -14,7 +14,6 @@ pub mod error_messages;
 pub mod guard;
 pub mod rule;
 pub mod step;
-pub mod sys;
 pub mod transaction;
 pub mod value;
 pub mod virtual_tables;

@@ -43,7 +43,7 @@ impl IO for ScratchIo {
         }
         if flags.contains(OpenFlags::Create) {
             // The engine would create the file with a wider mode. It reports any error.
-            let mut options = crate::sys::private_file_options();
+            let mut options = ferrolite_wal::backend::private_file_options();
             drop(options.write(true).create_new(true).open(path));
         }
         self.platform.open_file(path, flags, direct)
