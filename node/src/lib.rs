@@ -114,8 +114,6 @@ mod metrics;
 #[cfg_attr(not(feature = "tls"), path = "certificates/disabled.rs")]
 mod certificates;
 
-mod record_file;
-
 mod settings_record;
 
 mod storage;

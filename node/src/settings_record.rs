@@ -12,7 +12,7 @@ use bytes::{Buf, BufMut};
 use ferrolite_wal::backend::Backend;
 use parking_lot::Mutex;
 
-use crate::record_file;
+use crate::environment::record_file;
 use crate::sys::clock::micros;
 
 const FILE: &str = "settings";

@@ -17,8 +17,8 @@ use ferrolite_wal::backend::Backend;
 use parking_lot::Mutex;
 
 use super::live::{LiveDatabase, Registry};
+use crate::environment::record_file;
 use crate::messages::upgraded::{MAX_NODES, UpgradedNodes};
-use crate::record_file;
 
 const FILE: &str = "upgraded";
 const MAGIC: &[u8] = b"FRLTUPGR";

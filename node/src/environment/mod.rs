@@ -13,6 +13,7 @@ pub(crate) mod encryption;
 pub(crate) mod lock;
 pub(crate) mod machine;
 pub(crate) mod monitor;
+pub(crate) mod record_file;
 
 use std::fmt;
 use std::future::pending;

@@ -16,7 +16,7 @@ use ferrolite_wal::backend::Backend;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::record_file;
+use crate::environment::record_file;
 use crate::storage::store::Store;
 use crate::sys::clock::micros;
 

@@ -14,8 +14,8 @@ use ferrolite_consensus::{Entry, HardState, Index, Term};
 use ferrolite_wal::Record;
 use tokio::time::Instant;
 
+use crate::environment::record_file;
 use crate::error::Error;
-use crate::record_file;
 use crate::storage::snapshot::Install;
 use crate::storage::store::Store;
 use crate::storage::{Completions, DISK_FULL_RETRY_DELAY, Next};

@@ -13,8 +13,8 @@ use ferrolite_consensus::{Configuration, Index};
 use ferrolite_wal::backend::Backend;
 
 use super::identity::damaged;
+use crate::environment::record_file;
 use crate::error::Error;
-use crate::record_file;
 
 const FILE: &str = "membership";
 const MAGIC: &[u8; 8] = b"FRLTMEMB";

@@ -12,7 +12,7 @@ use bytes::Buf;
 use ferrolite_consensus::{Configuration, NodeId, Role};
 use ferrolite_wal::backend::Backend;
 
-use crate::record_file;
+use crate::environment::record_file;
 
 const FILE: &str = "spare";
 const MAGIC: &[u8; 8] = b"FRLTSPAR";

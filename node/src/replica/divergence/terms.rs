@@ -10,8 +10,8 @@ use bytes::BufMut;
 use ferrolite_consensus::{ClusterId, Position};
 use ferrolite_wal::backend::Backend;
 
+use crate::environment::record_file;
 use crate::messages::history::{positions, put_positions};
-use crate::record_file;
 
 pub(in crate::replica) const FILE: &str = "terms";
 const HEAD: &[u8; 12] = b"FRLTTERM\x01\0\0\0";
