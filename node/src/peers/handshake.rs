@@ -55,7 +55,7 @@ pub(crate) struct Hello {
     /// See [`functions_checksum`].
     pub(super) functions: u32,
     /// `None` if it is malformed, which is no reason to refuse the peer.
-    pub(super) version: Option<Version>,
+    pub(crate) version: Option<Version>,
     /// The node's run, and the end of its log.
     pub(super) standing: Option<(Run, Position)>,
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::messages::PeerMessage;
+use crate::messages::versions::Version;
 use crate::peers::handshake::{Answer, Hello};
 use crate::storage::identity::SavedHardState;
 use crate::storage::proof::manifest::Manifest;
@@ -34,7 +35,12 @@ impl Format {
             Self::Manifest => Manifest::decode(bytes).map(|(nth, it)| it.encode(nth))?,
             Self::Superblock => Evidence::decode(bytes)?.encode(),
             Self::HardState => SavedHardState::decode(bytes)?.encode(),
-            Self::Hello => Hello::decode(frame()).ok()?.encode().into(),
+            Self::Hello => {
+                let mut hello = Hello::decode(frame()).ok()?;
+                // A malformed version is accepted, but never written.
+                hello.version.get_or_insert_with(Version::own);
+                hello.encode().into()
+            }
             Self::Answer => Answer::decode(bytes)?.encode(),
             Self::Message => {
                 let (head, tail) = PeerMessage::decode(1, frame()).ok()?.encode();
