@@ -91,8 +91,15 @@ async fn streams_follow_the_forwarded_user() {
     assert_eq!(users.runs(demote, vec![]).await, None);
     let unlocked = app.runs("BEGIN IMMEDIATE; COMMIT", vec![]);
     assert_eq!(soon(unlocked).await, None);
+    // If the follower learned of it during the next request, it would end that request with status 403.
+    eventually("the follower knows of the demotion", async || {
+        let write = "POST /app/db/execute?redirect HTTP/1.0\r\nContent-Length: 0\r\n\r\n";
+        (ask(&follower, &ann, write).await.0 == 401).then_some(())
+    })
+    .await;
     let (_, refused) = hrana(&follower, &ann, &begun["baton"], &["COMMIT"]).await;
-    assert_eq!(refused["results"][0]["error"]["code"], "STREAM_EXPIRED");
+    let code = &refused["results"][0]["error"]["code"];
+    assert_eq!(code, "STREAM_EXPIRED", "{refused}");
     assert_eq!(app.count().await, Some(0));
     stop(vec![leader, follower]).await;
 }
