@@ -309,7 +309,9 @@ impl Keyring {
     }
 
     /// The former name of [`file_layer`](Self::file_layer). The size of a cache no longer applies.
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    /// As for that method.
     pub fn layer(&self, _cache_bytes: usize) -> Result<Layer, Error> {
         self.file_layer()
     }
