@@ -9,7 +9,7 @@ use crate::Fixture;
 async fn a_throwaway_database_is_shared_by_its_pool_and_then_deleted() {
     let fixture = Fixture::start(1).await;
     let url = format!(
-        "ferrolite://{}/:memory:",
+        "ferrolite://{}?mode=memory",
         fixture.cluster.addresses().join(",")
     );
     let observer = fixture.connect().await;

@@ -33,8 +33,8 @@ pub(super) fn is_of_cluster(text: &str) -> bool {
 pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> {
     let text = without_sqlite(text);
     let (name, query) = text.split_once('?').unwrap_or((text, ""));
-    let is_in_memory = name.ends_with(":memory:") || query.split('&').any(|it| it == "mode=memory");
-    if is_in_memory && !is_of_cluster(text) {
+    let is_in_memory = query.split('&').any(|it| it == "mode=memory");
+    if (is_in_memory || name.ends_with(":memory:")) && !is_of_cluster(text) {
         return Ok(in_memory(cluster()?, query));
     }
     let (scheme, rest) = text.split_at_checked(SCHEME.len()).ok_or(FORM)?;
@@ -85,8 +85,6 @@ pub(super) fn parse(text: &str) -> Result<FerroliteConnectOptions, BoxDynError> 
     if let Some(concurrency) = concurrency {
         parsed = parsed.pragma("ferrolite_concurrent", concurrency?.name());
     }
-    let is_in_memory =
-        is_in_memory && (parsed.database == ":memory:" || !name.ends_with(":memory:"));
     Ok(parsed.read_only(is_read_only).in_memory(is_in_memory))
 }
 
@@ -184,6 +182,13 @@ mod tests {
     fn a_database_in_memory_can_be_read_only() {
         let open = |query| in_memory(parse("ferrolite://a/app").unwrap(), query).is_read_only;
         assert!(open("cache=shared&mode=ro") && !open("mode=rwc") && !open(""));
+    }
+
+    #[test]
+    fn only_the_mode_makes_a_database_of_a_cluster_temporary() {
+        let is_temporary = |url| parse(url).unwrap().throwaway.is_some();
+        assert!(is_temporary("ferrolite://a?mode=memory"));
+        assert!(!is_temporary("ferrolite://a/:memory:"));
     }
 
     #[test]
