@@ -63,7 +63,7 @@
 //! # Cargo features
 //!
 //! All of these are on by default. A node that is built without one still joins any cluster whose connections it can
-//! accept, and opens the same data directories.
+//! accept, and opens the same data directories, unless they are encrypted.
 //!
 //! | Feature | Provides | Without it |
 //! |---|---|---|
@@ -73,6 +73,8 @@
 //! | `backup` | continuous backup and restore | as the leader, this node uploads nothing, and transfers leadership to a voter that has a backup |
 //! | `webhook` | delivery of changes to a URL | nothing is delivered while this node is the leader |
 //! | `dqlite-import` | migration of a dqlite server's data | the node refuses to bootstrap on such a directory |
+//! | `encryption` | encryption at rest | an encrypted directory is refused |
+//! | `serde` | rows and parameters as structs | |
 //!
 //! # Logging
 //!
