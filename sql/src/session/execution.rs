@@ -71,6 +71,8 @@ impl Session {
             }
             stepped => stepped,
         };
+        // The permission covers all attempts of one run.
+        statement.slicing = None;
         if !matches!(stepped, Ok(Step::Row)) {
             statement.retained = self.budget.end_run(!self.connection.get_auto_commit());
         }

@@ -58,7 +58,7 @@ impl Session {
         state.advance();
         if statement.findings.corrections.table_write == Some(Write::Command) {
             statement.next_slice = None;
-            state.run.lock().slicing = statement.slicing.take().filter(|_| !was_open);
+            state.run.lock().slicing = statement.slicing.filter(|_| !was_open);
         }
         if state.writers.is_used() {
             if !defers && statement.kind != Kind::Rollback {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolite_pager::PageFile;
 use ferrolite_sql::error::code;
-use ferrolite_sql::{Database, Step};
+use ferrolite_sql::{Database, Error, Session, Statement, Step};
 use ferrolite_wal::view::{FrameLocation, PageSource, WalView};
 use tempfile::TempDir;
 
@@ -156,15 +156,10 @@ fn open_with_file_pages() -> (TempDir, Arc<Database>) {
     (directory, database)
 }
 
-/// A single writer is never refused, wherever the checkpoints of another thread fall.
-#[test]
-fn concurrent_checkpoints_refuse_no_write() {
-    const ROUNDS: usize = 500;
-    let (_directory, database) = open_with_file_pages();
-    let mut session = database.connect().unwrap();
-    run(&mut session, "CREATE TABLE t(a)").unwrap();
+/// Runs `work` while another thread checkpoints without pause.
+fn with_checkpoints(database: &Database, work: impl FnOnce() -> Result<(), Error>) {
     let is_done = AtomicBool::new(false);
-    let written = std::thread::scope(|scope| {
+    let result = std::thread::scope(|scope| {
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
                 let view = database.view();
@@ -175,14 +170,72 @@ fn concurrent_checkpoints_refuse_no_write() {
                 std::thread::yield_now();
             }
         });
+        let result = work();
+        is_done.store(true, Ordering::Relaxed);
+        result
+    });
+    result.unwrap();
+}
+
+/// A single writer is never refused, wherever the checkpoints of another thread fall.
+#[test]
+fn concurrent_checkpoints_refuse_no_write() {
+    const ROUNDS: usize = 500;
+    let (_directory, database) = open_with_file_pages();
+    let mut session = database.connect().unwrap();
+    run(&mut session, "CREATE TABLE t(a)").unwrap();
+    with_checkpoints(&database, || {
         let insert = "INSERT INTO t SELECT count(*) FROM t";
         let round = [insert, "BEGIN", "SELECT max(a) FROM t", insert, "COMMIT"];
         let mut script = std::iter::repeat_n(round, ROUNDS).flatten();
-        let written = script.try_for_each(|sql| run(&mut session, sql).map(drop));
-        is_done.store(true, Ordering::Relaxed);
-        written
+        script.try_for_each(|sql| run(&mut session, sql).map(drop))
     });
-    written.unwrap();
     let found = run(&mut session, "SELECT count(DISTINCT a) FROM t").unwrap();
     assert_eq!(found, (2 * ROUNDS).to_string());
+}
+
+/// A slice of `optimize` that a checkpoint restarts is still a slice. That of a finished merge leaves newer segments alone.
+#[test]
+fn concurrent_checkpoints_do_not_extend_a_slice() {
+    const ROUNDS: usize = 10_000;
+    const SEGMENTS: &str = "SELECT count(DISTINCT segid) FROM f_idx";
+    let (_directory, database) = open_with_file_pages();
+    let mut session = database.connect().unwrap();
+    let insert = "INSERT INTO f SELECT group_concat(value, ' ') FROM generate_series(1, 10000)";
+    let optimize = "INSERT INTO f(f) VALUES ('optimize')";
+    for sql in [
+        "CREATE TABLE t(a)",
+        "CREATE VIRTUAL TABLE f USING fts5(a)",
+        "INSERT INTO f(f, rank) VALUES ('automerge', 0)",
+        insert,
+        insert,
+        "INSERT INTO f(f, rank) VALUES ('pgsz', 64)",
+    ] {
+        run(&mut session, sql).unwrap();
+    }
+    let mut sliced = session.prepare(optimize).unwrap().unwrap();
+    let step = |session: &mut Session, statement: &mut Statement| {
+        session.take_write_lock(database.write_queue().try_take().unwrap());
+        let stepped = session.step(statement).and_then(|_| statement.reset());
+        session.settle(drop);
+        stepped
+    };
+    sliced.allow_slices(None);
+    step(&mut session, &mut sliced).unwrap();
+    let slice = sliced.next_slice().unwrap();
+    for sql in [optimize, "INSERT INTO f VALUES ('newer')"] {
+        run(&mut session, sql).unwrap();
+    }
+    with_checkpoints(&database, || {
+        (0..ROUNDS).try_for_each(|_| {
+            run(&mut session, "INSERT INTO t VALUES (1)")?;
+            sliced.allow_slices(Some(slice));
+            step(&mut session, &mut sliced)
+        })
+    });
+    assert_eq!(run(&mut session, SEGMENTS).unwrap(), "2");
+
+    // A run without the permission merges everything.
+    step(&mut session, &mut sliced).unwrap();
+    assert_eq!(run(&mut session, SEGMENTS).unwrap(), "1");
 }
