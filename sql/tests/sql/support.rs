@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use ferrolite_pager::PageFile;
-use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
+use ferrolite_sql::{Database, Error, Session, Statement, Step, ValueRef};
 use ferrolite_wal::view::{NoPages, WalView};
 
 /// Returns `full` if `FERROLITE_FULL_TESTS` is set, as in CI.
@@ -70,6 +70,16 @@ pub fn run(session: &mut Session, sql: &str) -> Result<String, Error> {
     });
     session.settle(drop);
     ran.map(|()| rows)
+}
+
+/// Runs a prepared statement that returns no rows, as a node does.
+pub fn run_prepared(session: &mut Session, statement: &mut Statement) {
+    if session.lacks_write_lock(statement) {
+        session.take_write_lock(session.database().write_queue().try_take().unwrap());
+    }
+    assert_eq!(session.step(statement), Ok(Step::Done));
+    statement.reset().unwrap();
+    session.settle(drop);
 }
 
 /// Runs a script on a new database. Each line is a statement, optionally followed by `=>` and either its rows or `!`

@@ -1,8 +1,8 @@
 //! Virtual tables in sessions: loading, buffering, stopped statements and sliced merges.
 
-use ferrolite_sql::{Error, Host, Limits, Memory, Resources, Session, Statement, Step};
+use ferrolite_sql::{Error, Host, Limits, Memory, Resources, Session};
 
-use crate::support::{open, play, reopened, run};
+use crate::support::{open, play, reopened, run, run_prepared};
 
 const CREATE: &str = "CREATE VIRTUAL TABLE f USING fts5(a)";
 const CHECK: &str = "INSERT INTO f(f) VALUES ('integrity-check')";
@@ -12,15 +12,6 @@ fn run_all(session: &mut Session, script: &[&str]) {
     for sql in script {
         run(session, sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
     }
-}
-
-fn run_prepared(session: &mut Session, statement: &mut Statement) {
-    if session.lacks_write_lock(statement) {
-        session.take_write_lock(session.database().write_queue().try_take().unwrap());
-    }
-    assert_eq!(session.step(statement), Ok(Step::Done));
-    statement.reset().unwrap();
-    session.settle(drop);
 }
 
 #[test]

@@ -2,15 +2,14 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolite_pager::PageFile;
 use ferrolite_sql::error::code;
-use ferrolite_sql::{Database, Error, Session, Statement, Step};
+use ferrolite_sql::{Database, Step};
 use ferrolite_wal::view::{FrameLocation, PageSource, WalView};
 use tempfile::TempDir;
 
-use crate::support::{open, run};
+use crate::support::{open, run, run_prepared};
 
 fn checkpoint(database: &Database) {
     let frames = database.view().frame_count();
@@ -156,25 +155,19 @@ fn open_with_file_pages() -> (TempDir, Arc<Database>) {
     (directory, database)
 }
 
-/// Runs `work` while another thread checkpoints without pause.
-fn with_checkpoints(database: &Database, work: impl FnOnce() -> Result<(), Error>) {
-    let is_done = AtomicBool::new(false);
-    let result = std::thread::scope(|scope| {
-        scope.spawn(|| {
-            while !is_done.load(Ordering::Relaxed) {
-                let view = database.view();
-                let submitted = view.frame_count().saturating_sub(view.staged_frames());
-                if let Err(error) = database.checkpoint(submitted) {
-                    assert!(error.is_busy(), "{error}");
-                }
-                std::thread::yield_now();
+/// Runs `work` on another thread, and checkpoints without pause until it ends.
+fn with_checkpoints(database: &Database, work: impl FnOnce() + Send) {
+    std::thread::scope(|scope| {
+        let worker = scope.spawn(work);
+        while !worker.is_finished() {
+            let view = database.view();
+            let submitted = view.frame_count().saturating_sub(view.staged_frames());
+            if let Err(error) = database.checkpoint(submitted) {
+                assert!(error.is_busy(), "{error}");
             }
-        });
-        let result = work();
-        is_done.store(true, Ordering::Relaxed);
-        result
+            std::thread::yield_now();
+        }
     });
-    result.unwrap();
 }
 
 /// A single writer is never refused, wherever the checkpoints of another thread fall.
@@ -187,8 +180,9 @@ fn concurrent_checkpoints_refuse_no_write() {
     with_checkpoints(&database, || {
         let insert = "INSERT INTO t SELECT count(*) FROM t";
         let round = [insert, "BEGIN", "SELECT max(a) FROM t", insert, "COMMIT"];
-        let mut script = std::iter::repeat_n(round, ROUNDS).flatten();
-        script.try_for_each(|sql| run(&mut session, sql).map(drop))
+        for sql in std::iter::repeat_n(round, ROUNDS).flatten() {
+            run(&mut session, sql).unwrap();
+        }
     });
     let found = run(&mut session, "SELECT count(DISTINCT a) FROM t").unwrap();
     assert_eq!(found, (2 * ROUNDS).to_string());
@@ -214,28 +208,22 @@ fn concurrent_checkpoints_do_not_extend_a_slice() {
         run(&mut session, sql).unwrap();
     }
     let mut sliced = session.prepare(optimize).unwrap().unwrap();
-    let step = |session: &mut Session, statement: &mut Statement| {
-        session.take_write_lock(database.write_queue().try_take().unwrap());
-        let stepped = session.step(statement).and_then(|_| statement.reset());
-        session.settle(drop);
-        stepped
-    };
     sliced.allow_slices(None);
-    step(&mut session, &mut sliced).unwrap();
+    run_prepared(&mut session, &mut sliced);
     let slice = sliced.next_slice().unwrap();
     for sql in [optimize, "INSERT INTO f VALUES ('newer')"] {
         run(&mut session, sql).unwrap();
     }
     with_checkpoints(&database, || {
-        (0..ROUNDS).try_for_each(|_| {
-            run(&mut session, "INSERT INTO t VALUES (1)")?;
+        for _ in 0..ROUNDS {
+            run(&mut session, "INSERT INTO t VALUES (1)").unwrap();
             sliced.allow_slices(Some(slice));
-            step(&mut session, &mut sliced)
-        })
+            run_prepared(&mut session, &mut sliced);
+        }
     });
     assert_eq!(run(&mut session, SEGMENTS).unwrap(), "2");
 
     // A run without the permission merges everything.
-    step(&mut session, &mut sliced).unwrap();
+    run_prepared(&mut session, &mut sliced);
     assert_eq!(run(&mut session, SEGMENTS).unwrap(), "1");
 }
