@@ -15,10 +15,13 @@
 //! so that its statements can be respelled and then replayed.
 //!
 //! With `--replay` as the only argument, the statements come from standard input in the same format, and only their
-//! results are printed. An empty line starts a new database.
+//! results are printed. An empty line starts a new database. A statement of the `kind` `Repeated` stays prepared. After one
+//! with a path in `export`, the database file is copied there.
 
+use std::collections::HashMap;
 use std::io::{BufWriter, Write, stdin, stdout};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::Arc;
 
 use fastrand::Rng;
@@ -56,11 +59,21 @@ fn keep(value: ValueRef<'_>) -> Value {
 }
 
 /// Runs a statement. Returns its columns and rows as JSON members, and the number of instructions executed.
-fn run(session: &mut Session, sql: &str, params: &[Value]) -> Result<(String, u64), Error> {
+///
+/// If it `is_repeated`, it stays prepared in `kept`.
+fn run(
+    session: &mut Session,
+    sql: &str,
+    params: &[Value],
+    is_repeated: bool,
+    kept: &mut HashMap<String, ferrolite_sql::Statement>,
+) -> Result<(String, u64), Error> {
     let mut rows = Vec::new();
     let mut instructions = 0;
     let (mut names, mut types) = (Vec::new(), Vec::new());
-    let ran = session.prepare(sql).and_then(|statement| {
+    let current = kept.remove(sql).filter(|it| session.is_current(it));
+    let prepared = current.map_or_else(|| session.prepare(sql), |it| Ok(Some(it)));
+    let ran = prepared.and_then(|statement| {
         let Some(mut statement) = statement else {
             return Ok(());
         };
@@ -85,6 +98,10 @@ fn run(session: &mut Session, sql: &str, params: &[Value]) -> Result<(String, u6
         names.extend(columns.names.iter().map(|name| json::text(name)));
         let declared = columns.declared.iter().map(Option::as_deref);
         types.extend(declared.map(|it| it.map_or_else(|| "null".to_owned(), json::text)));
+        if is_repeated {
+            statement.reset()?;
+            kept.insert(sql.to_owned(), statement);
+        }
         Ok(())
     });
     session.settle(drop);
@@ -102,9 +119,10 @@ fn members(answer: &Answer) -> String {
 
 /// A session on a database of its own.
 struct Client {
+    kept: HashMap<String, ferrolite_sql::Statement>,
     session: Session,
     has_panicked: bool,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 impl Client {
@@ -113,17 +131,31 @@ impl Client {
         let file = Arc::new(PageFile::open(&directory.path().join("a"))?);
         let view = Arc::new(WalView::new(4096, 1 << 30, Box::new(NoPages)));
         Ok(Self {
+            kept: HashMap::new(),
             session: Database::open("a", file, view)?.connect()?,
             has_panicked: false,
-            _directory: directory,
+            directory,
         })
     }
 
+    /// Copies the database file, with all that is committed.
+    fn export(&self, path: &Path) -> Fallible<()> {
+        let database = self.session.database();
+        database.checkpoint(database.view().committed_frames())?;
+        std::fs::copy(self.directory.path().join("a"), path)?;
+        Ok(())
+    }
+
     fn run(&mut self, sql: &str, params: &[Value]) -> Answer {
+        self.run_and_keep(sql, params, false)
+    }
+
+    fn run_and_keep(&mut self, sql: &str, params: &[Value], is_repeated: bool) -> Answer {
         if self.has_panicked {
             return Err("panic: in an earlier statement".to_owned());
         }
-        match catch_unwind(AssertUnwindSafe(|| run(&mut self.session, sql, params))) {
+        let run = || run(&mut self.session, sql, params, is_repeated, &mut self.kept);
+        match catch_unwind(AssertUnwindSafe(run)) {
             Ok(result) => result.map_err(|error| error.to_string()),
             Err(panic) => {
                 self.has_panicked = true;
@@ -306,7 +338,13 @@ fn replay() -> Fallible<()> {
         let sql = member("sql").as_str().ok_or("a statement has no `sql`")?;
         let params = member("params").as_array().into_iter().flatten();
         let params: Vec<Value> = params.map(parameter).collect::<Fallible<_>>()?;
-        let (result, _) = client.answer(sql, &params, member("kind") == "Read")?;
+        let result = match member("kind").as_str() {
+            Some("Repeated") => members(&client.run_and_keep(sql, &params, true)),
+            kind => client.answer(sql, &params, kind == Some("Read"))?.0,
+        };
+        if let Some(path) = member("export").as_str().filter(|_| !client.has_panicked) {
+            client.export(Path::new(path))?;
+        }
         writeln!(stdout(), "{{{result}}}")?;
     }
     Ok(())

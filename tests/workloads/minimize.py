@@ -7,9 +7,11 @@ plan. Such a candidate is rejected if SQLite's result changes under `reverse_uno
 import contextlib
 import json
 import re
+import select
 import sqlite3
 import subprocess
-from collections.abc import Callable
+import tempfile
+from collections.abc import Callable, Iterable
 
 from causes import symptom
 
@@ -18,6 +20,22 @@ AGGREGATES = ("count", "sum", "total", "min", "max")
 # The instructions after which a recursion is taken to have lost its bound.
 ENDLESS = 1_000_000
 AFTER_GROUP_BY = ("HAVING", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT")
+# Seconds without an answer after which the engine is taken to be stuck.
+PATIENCE = 300
+ENDED = {"error": "panic: the process ended or is stuck"}
+
+
+def replay(program: str, lines: Iterable[str]) -> list[dict]:
+    """The answers that the engine gives before it ends or is stuck."""
+    output = bytearray()
+    with tempfile.TemporaryFile("w+", encoding="utf-8") as questions:
+        questions.writelines(line + "\n" for line in lines)
+        questions.seek(0)
+        with subprocess.Popen([program, "--replay"], stdin=questions, stdout=subprocess.PIPE, bufsize=0) as engine:
+            while select.select([engine.stdout], [], [], PATIENCE)[0] and (part := engine.stdout.read(1 << 16)):
+                output += part
+            engine.kill()
+    return [json.loads(line) for line in output.split(b"\n")[:-1]]
 
 
 class Engine:
@@ -33,6 +51,10 @@ class Engine:
         """Returns the statement with its answer."""
         print(json.dumps(statement), file=self.process.stdin, flush=True)
         return statement | json.loads(self.process.stdout.readline())
+
+    def run_last(self, statement: dict) -> dict:
+        """Runs the statement whose answer is compared."""
+        return self.run(statement)
 
     def close(self) -> None:
         self.process.communicate()
@@ -119,7 +141,7 @@ class Minimizer:
     def run(self, history: list[dict], found: str) -> tuple[str, str]:
         """Returns a script whose last statement has the same symptom as that of `history`, and its difference."""
         self.script, shorter = (
-            [{key: statement[key] for key in ("sql", "params", "kind", "ordered", "grammar")} for statement in script]
+            [{key: statement[key] for key in ("sql", "params", "kind", "ordered", "grammar", "tables", "export") if key in statement} for statement in script]
             for script in (history, changes(history[:-1]) + history[-1:])
         )
         self.found = found
@@ -143,6 +165,9 @@ class Minimizer:
             for end in range(len(self.script) - 1, 0, -size):
                 self.attempt(self.script[: max(end - size, 0)] + self.script[end:])
 
+    def edits(self, sql: str) -> list[tuple[int, int, str]]:
+        return edits(sql)
+
     def shorten(self, position: int) -> None:
         rejected = set()
         while True:
@@ -150,7 +175,7 @@ class Minimizer:
             with contextlib.closing(self.connect()) as database:
                 for earlier in before:
                     outcome(database, earlier)
-                for start, end, replacement in edits(sql := statement["sql"]):
+                for start, end, replacement in self.edits(sql := statement["sql"]):
                     edit = (sql[max(start - 4, 0) : end], replacement)
                     candidate = statement | {"sql": sql[:start] + replacement + sql[end:]}
                     # Most candidates do not even compile.
@@ -189,7 +214,7 @@ class Minimizer:
                     # A statement that fails on one side only would introduce a difference of its own.
                     if ("error" in self.engine.run(statement)) != (outcome(database, statement) is None) and statement["kind"] != "Read":
                         return False
-            found = self.difference(database, self.engine.run(last)) or ""
+            found = self.difference(database, self.engine.run_last(last)) or ""
         self.replayed = before if last["kind"] == "Read" and "panic" not in found else None
         if symptom(found) != symptom(self.found):
             return False
