@@ -42,6 +42,7 @@ pub const SETTINGS: &[Setting] = &[
     setting("busy_timeout", None, Affects::Statements),
     setting("case_sensitive_like", Some(false), Affects::Statements),
     setting("ferrolite_concurrent", None, Affects::Writes),
+    setting(ForeignKeyActions::PRAGMA, None, Affects::Writes),
     setting("ferrolite_functions", None, Affects::Statements),
     setting("ferrolite_staleness", None, Affects::Statements),
     setting("full_column_names", Some(false), Affects::Statements),
@@ -49,6 +50,26 @@ pub const SETTINGS: &[Setting] = &[
     setting("query_only", Some(false), Affects::Statements),
     setting("short_column_names", Some(true), Affects::Statements),
 ];
+
+/// What a session does where a foreign key action would delete child rows or clear their keys. Setting `PRAGMA foreign_keys` selects
+/// [`Run`](Self::Run).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ForeignKeyActions {
+    /// The action runs.
+    #[default]
+    Run,
+    /// The statement fails, because its client may expect foreign keys to be off.
+    Refuse,
+    /// The statement fails if it is a DROP TABLE.
+    RefuseInDrop,
+}
+
+impl ForeignKeyActions {
+    /// The PRAGMA that has this setting.
+    pub const PRAGMA: &str = "ferrolite_foreign_key_actions";
+    /// The values of the PRAGMA, in the order of the variants.
+    pub const NAMES: &[&str] = &["run", "refuse", "refuse_in_drop"];
+}
 
 /// PRAGMAs that only read, with or without an argument.
 pub const INSPECTING_PRAGMAS: [&str; 10] = [

@@ -55,8 +55,8 @@ use ferrolite_sql_corrections::workarounds::triggers;
 use ferrolite_sql_functions as functions;
 use ferrolite_sql_optimizer::access_paths::statistics;
 use ferrolite_sql_runtime::context;
-use ferrolite_sql_schema::foreign_keys::replace_reinsert;
 use ferrolite_sql_schema::foreign_keys::self_referencing::Tree;
+use ferrolite_sql_schema::foreign_keys::{refused_actions, replace_reinsert};
 use ferrolite_sql_schema::{autoincrement, composite_key, create_table_text, without_rowid};
 use ferrolite_sql_syntax::parser::{definition, schema_text};
 use ferrolite_sql_text::lexer::Scanner;
@@ -162,7 +162,8 @@ pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &Statement
         true => statement,
         false => attached::program::check(client, statement, info.attached)?,
     };
-    temporary_reload::undoable(statement)
+    let actions = client.settings().foreign_key_actions();
+    temporary_reload::undoable(refused_actions::edit(statement, actions)?)
 }
 
 /// Runs the rules on programs, and adds the function guards and the choice of rowids.

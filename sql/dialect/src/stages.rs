@@ -223,6 +223,7 @@ pub(crate) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
     info.has_virtual_tables = schema_has.virtual_tables
         && (patterns::is_dml(stmt) || matches!(stmt, Stmt::DropTable { .. }));
     info.is_optimized = session.optimizes();
+    info.foreign_key_actions = session.settings().foreign_key_actions();
     info.schema_version = Some(schemas.main().schema_version);
     info.other_schemas = session.other_schemas();
     statement_info::report(info);

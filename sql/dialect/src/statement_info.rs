@@ -8,6 +8,7 @@ use ferrolite_sql_corrections::rules::Corrections;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_schema::foreign_keys::self_referencing::Tree;
 use ferrolite_sql_syntax::ast::description::Described;
+use ferrolite_sql_text::settings::ForeignKeyActions;
 
 use crate::ddl::Definition;
 use crate::scoped::Scoped;
@@ -30,6 +31,8 @@ pub struct StatementInfo {
     pub(crate) other_schemas: Vec<(usize, std::sync::Weak<limbo_core::schema::Schema>)>,
     /// The session has not switched the optimizer off.
     pub(crate) is_optimized: bool,
+    /// The setting for which the statement was compiled.
+    pub foreign_key_actions: ForeignKeyActions,
     /// A change that the session applies itself, instead of running the statement.
     pub triggers: Option<ViewTriggers>,
     /// The schema change that the statement makes.

@@ -15,8 +15,10 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_schema::foreign_keys::refused_actions;
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
+use ferrolite_sql_text::settings::ForeignKeyActions;
 use limbo_core::{Connection, LimboError};
 
 use super::{Session, Statement, Step};
@@ -153,6 +155,10 @@ impl Session {
             };
             let delete = format!("DELETE FROM {database}.{}", literal::identifier(table));
             let delete = flushing::prepare_internal(&self.connection, &delete);
+            let delete = match self.foreign_key_actions() {
+                ForeignKeyActions::Run => delete,
+                _ => delete.and_then(|it| refused_actions::edit(it, ForeignKeyActions::Refuse)),
+            };
             let deleted = delete.and_then(|mut it| it.run_ignore_rows());
             deleted.map_err(|error| self.explain_write(error))?;
             match statement.findings.definition {

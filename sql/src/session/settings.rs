@@ -9,6 +9,7 @@ use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::guard::{self, Kind, Marks};
 use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::settings::ForeignKeyActions;
 
 use super::{Session, Statement};
 
@@ -66,9 +67,21 @@ impl Session {
         settings
     }
 
-    /// Like `PRAGMA foreign_keys`, but also takes effect inside a transaction.
+    /// Turns foreign keys off, also inside a transaction, or back to the client's `PRAGMA foreign_keys`.
     pub fn enforce_foreign_keys(&self, is_on: bool) {
-        self.connection.set_foreign_keys_enabled(is_on);
+        let is_wanted = self.client.settings().get(settings::FOREIGN_KEYS) != 0;
+        self.connection.set_foreign_keys_enabled(is_on && is_wanted);
+    }
+
+    /// Returns which foreign key actions statements may run.
+    #[must_use]
+    pub fn foreign_key_actions(&self) -> ForeignKeyActions {
+        self.client.settings().foreign_key_actions()
+    }
+
+    /// Sets which foreign key actions statements may run, until the client sets `PRAGMA foreign_keys`.
+    pub fn set_foreign_key_actions(&self, actions: ForeignKeyActions) {
+        self.client.settings().set_foreign_key_actions(actions);
     }
 
     /// Like `PRAGMA cache_size`.
@@ -179,6 +192,12 @@ impl Session {
         if statement.kind == Kind::Commit && self.client.is_on(settings::DEFER_FOREIGN_KEYS) {
             dialect::restore_foreign_keys(&self.client)?;
         }
+        // The setting changes with each client of a pooled session, and most statements do not depend on it.
+        if statement.has_refusable_actions()
+            && statement.findings.foreign_key_actions != self.foreign_key_actions()
+        {
+            self.client.recompile_statements();
+        }
         // A PRAGMA is evaluated at compile time, so it is compiled again for each run.
         if let Some(pragma) = &statement.pragma {
             if let Some(change) = pragma.change {
@@ -226,7 +245,10 @@ impl Session {
         match name {
             // As in SQLite, this has no effect in a transaction.
             settings::FOREIGN_KEYS if self.in_transaction() => return,
-            settings::FOREIGN_KEYS => self.connection.set_foreign_keys_enabled(is_on),
+            settings::FOREIGN_KEYS => {
+                self.connection.set_foreign_keys_enabled(is_on);
+                self.set_foreign_key_actions(ForeignKeyActions::Run);
+            }
             settings::IGNORE_CHECK_CONSTRAINTS => {
                 self.connection.set_check_constraints_ignored(is_on);
             }

@@ -18,6 +18,7 @@ use ferrolite_sql_runtime::guard::{self, Kind, Marks};
 use ferrolite_sql_runtime::transaction;
 use ferrolite_sql_runtime::value::{self, ValueRef};
 use ferrolite_sql_runtime::virtual_tables::stand_in;
+use ferrolite_sql_schema::foreign_keys::refused_actions;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::{MAIN_DB_ID, QueryMode, StatementStatusCounter, TEMP_DB_ID};
 
@@ -52,6 +53,8 @@ pub(super) struct Shape {
     repeats: bool,
     /// It may run a recursive trigger or foreign key action.
     may_recurse: bool,
+    /// It may run a foreign key action that a session can refuse.
+    has_refusable_actions: bool,
     needs_journal: bool,
     pub(super) scans: bool,
     /// It writes to a virtual table, whose work has no bound even for one row.
@@ -102,6 +105,7 @@ impl Statement {
                 && (program.write_databases.get(TEMP_DB_ID)
                     || self.findings.corrections.edits.recursion.is_some()
                     || cascades::has_cycle(&self.inner.get_program().connection.current_schema())),
+            has_refusable_actions: refused_actions::are_called(program),
             // A client that does not accept all rows of RETURNING stops the statement after its changes.
             needs_journal: self.marks.returning || transaction::needs_journal(program),
             scans: scans::has_full_scan(program),
@@ -123,6 +127,11 @@ impl Statement {
 
     pub(super) fn may_recurse(&mut self) -> bool {
         self.shape().may_recurse
+    }
+
+    /// Returns whether the statement depends on the session's [setting](super::Session::set_foreign_key_actions) for foreign key actions.
+    pub fn has_refusable_actions(&mut self) -> bool {
+        self.shape().has_refusable_actions
     }
 
     /// Whether the statement may call a function that blocks. `functions` are those of its session.
@@ -184,7 +193,7 @@ impl Statement {
     /// Whether the statement writes values or index keys that it computes, instead of rebuilding those that exist.
     pub(super) fn computes_stored_values(&self) -> bool {
         match self.kind {
-            Kind::Insert | Kind::Change | Kind::Query => self.writes(),
+            Kind::Insert | Kind::Change | Kind::Query => true,
             Kind::Other => Scanner::new(self.inner.get_sql())
                 .next()
                 .is_some_and(|it| it.text.eq_ignore_ascii_case("CREATE")),

@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use ferrolite_sql_text::settings::ForeignKeyActions;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -121,6 +122,7 @@ impl ClientDatabase {
             sql: Arc::clone(&cached.sql),
             params: Arc::clone(params),
             counters: session.sql.counters(),
+            refuses_actions: session.sql.foreign_key_actions() == ForeignKeyActions::Refuse,
             user: self.user.clone(),
             claim: self.claim.clone(),
         };

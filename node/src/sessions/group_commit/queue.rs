@@ -76,6 +76,8 @@ pub(crate) struct WriteRequest {
     pub(in crate::sessions) sql: Arc<str>,
     pub(in crate::sessions) params: Arc<Params>,
     pub(in crate::sessions) counters: Counters,
+    /// The client's session refuses foreign key actions that the shared one would run.
+    pub(in crate::sessions) refuses_actions: bool,
     /// The client's user name.
     pub(in crate::sessions) user: Option<Arc<str>>,
     pub(in crate::sessions) claim: Option<Arc<Claim>>,

@@ -157,7 +157,9 @@ impl GroupCommitSession {
 
     fn run_one(&mut self, write: &Write) -> Verdict {
         let mut kept = self.take(&write.request.sql)?;
-        let is_admitted = kept.backoff == 0 && kept.statement.is_shareable();
+        let is_admitted = kept.backoff == 0
+            && kept.statement.is_shareable()
+            && !(write.request.refuses_actions && kept.statement.has_refusable_actions());
         kept.backoff = kept.backoff.saturating_sub(1);
         let verdict = is_admitted.then(|| self.change(&mut kept, write));
         self.put_back(kept);

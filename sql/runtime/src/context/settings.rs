@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use ferrolite_sql_text::settings::ForeignKeyActions;
+
 use crate::engine::page_caches::DEFAULT_CACHE_SIZE;
 
 /// The PRAGMA settings of a client that differ from those of a new session.
@@ -37,6 +39,29 @@ impl Settings {
         let found = self.changed.iter().find(|(name, _)| *name == BUSY_TIMEOUT);
         let milliseconds = u64::try_from(found?.1).ok()?;
         Some(Duration::from_millis(milliseconds))
+    }
+
+    /// Returns which foreign key actions the client's statements may run.
+    #[must_use]
+    pub fn foreign_key_actions(&self) -> ForeignKeyActions {
+        let mut changed = self.changed.iter();
+        match changed.find(|(name, _)| *name == ForeignKeyActions::PRAGMA) {
+            None => ForeignKeyActions::Run,
+            Some((_, value)) if *value == ForeignKeyActions::RefuseInDrop as i64 => {
+                ForeignKeyActions::RefuseInDrop
+            }
+            Some(_) => ForeignKeyActions::Refuse,
+        }
+    }
+
+    /// Sets which foreign key actions the client's statements may run.
+    pub fn set_foreign_key_actions(&mut self, actions: ForeignKeyActions) {
+        if actions != self.foreign_key_actions() {
+            self.set(Change {
+                name: ForeignKeyActions::PRAGMA,
+                value: actions as i64,
+            });
+        }
     }
 
     /// Returns whether any of the settings changes the behaviour of statements.
@@ -115,7 +140,7 @@ pub enum Kind {
     Number(i64),
     /// A hint that is a 32-bit number.
     Size,
-    /// A hint that is one of these names, or its position among them.
+    /// One of these names, or its position among them.
     Choice(&'static [&'static str]),
 }
 
@@ -131,6 +156,12 @@ pub const SETTINGS: &[(&str, i64, Kind)] = &[
     ("checkpoint_fullfsync", 0, Kind::Hint),
     (DEFER_FOREIGN_KEYS, 0, Kind::Behavioral),
     ("empty_result_callbacks", 0, Kind::Hint),
+    // It makes no session private: a shared session leaves the statements with such actions to their client.
+    (
+        ForeignKeyActions::PRAGMA,
+        0,
+        Kind::Choice(ForeignKeyActions::NAMES),
+    ),
     (OPTIMIZER, 1, Kind::Behavioral),
     (FOREIGN_KEYS, 1, Kind::Behavioral),
     ("fullfsync", 0, Kind::Hint),

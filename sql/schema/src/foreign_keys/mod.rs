@@ -15,6 +15,7 @@ pub mod parent_affinity;
 pub mod parent_keys;
 pub mod partial_indexes;
 pub mod quoted_names;
+pub mod refused_actions;
 pub(crate) mod replace_orphans;
 pub mod replace_reinsert;
 pub mod restrict_code;

@@ -66,6 +66,11 @@ pub(super) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     Ok(triggers)
 }
 
+/// Whether a trigger performs an ON DELETE action.
+pub(super) fn acts_on_delete(trigger: &Trigger) -> bool {
+    super::parent_affinity::is_internal(trigger) && trigger.name.ends_with("_quoted_deleted")
+}
+
 /// Returns the triggers that reject a statement when REPLACE would delete a row of `parent`.
 pub(super) fn triggers_of_replaced(
     schema: &Schema,

@@ -4,4 +4,5 @@ mod child_lookup;
 mod enforcement;
 mod parent_affinity;
 mod partial_indexes;
+mod refused_actions;
 mod replace;

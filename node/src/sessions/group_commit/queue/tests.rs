@@ -107,6 +107,7 @@ impl Write {
                 sql: sql.into(),
                 params: Arc::new(Params::new(Vec::new())),
                 counters: Counters::default(),
+                refuses_actions: false,
                 user: None,
             },
             answer: oneshot::channel().0,
