@@ -113,7 +113,9 @@ def by_dqlite(address: str, database: str, script: list[str]) -> Iterator[Result
 def dqlite_shows(shown: set[int], declared: str | None, values: list[Value]) -> bool:
     times = {int: UNIX_TIME, str: ISO_8601}
     special = {"DATETIME": times, "DATE": times, "TIMESTAMP": times, "BOOLEAN": {int: BOOLEAN}}.get((declared or "").upper(), {})
-    return shown == {special[type(value)] for value in values if type(value) in special}
+    # A value that a client could not convert back keeps its storage class.
+    converted = [value for value in values if (value in (0, 1) if BOOLEAN in special.values() else value != "")]
+    return shown == {special[type(value)] for value in converted if type(value) in special}
 
 
 def post(address: str, path: str, body: object) -> dict:

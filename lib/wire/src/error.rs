@@ -75,7 +75,7 @@ pub enum WireError {
     /// A batch of rows lacks its end word.
     #[error("a batch of rows has no end marker")]
     MissingEndWord,
-    /// A string to encode contains a NUL, which the protocol cannot represent.
+    /// A string contains a NUL, which its field cannot represent.
     #[error("a string with a NUL character cannot be sent; send it as a blob")]
     NulInText,
     /// A row does not have one value per column.

@@ -112,6 +112,21 @@ impl Reader {
         }
     }
 
+    /// Reads the string of a parameter. go-dqlite sends one that contains a NUL as it is, and its rest then looks like padding.
+    pub(crate) fn whole_text(&mut self) -> Result<String, WireError> {
+        let start = self.position;
+        let text = self.text()?;
+        let mut padding = self
+            .body
+            .get(start + text.len()..self.position)
+            .into_iter()
+            .flatten();
+        match padding.all(|byte| *byte == 0) {
+            true => Ok(text),
+            false => Err(WireError::NulInText),
+        }
+    }
+
     /// Reads a string with the layout of a blob, which may therefore contain NUL.
     pub(crate) fn counted_text(&mut self) -> Result<String, WireError> {
         let len = self.count("bytes of a string", 1)?;

@@ -62,5 +62,5 @@ pub use frame::{DEFAULT_MAX_BODY_BYTES, Header, Progress, Version, WORD_BYTES, t
 pub use node::{NodeInfo, NodesFormat, Role};
 pub use request::{ChangesFrom, Request, Secret, decode_request, decoded_request_bytes};
 pub use response::{DatabaseFile, DatabaseInfo, Response, decode_nodes_v0, decode_response};
-pub use rows::{BATCH_BYTES, RowsBatch, RowsEncoder, RowsPreamble};
+pub use rows::{BATCH_BYTES, COUNTED_TEXT_FLAGS, RowsBatch, RowsEncoder, RowsPreamble};
 pub use value::{Value, ValueRef};

@@ -88,7 +88,7 @@ pub enum Request {
     Open {
         /// The database's name in the cluster.
         name: String,
-        /// SQLite's open flags; servers ignore them.
+        /// SQLite's open flags, which servers ignore, or a request such as [`COUNTED_TEXT_FLAGS`](crate::COUNTED_TEXT_FLAGS).
         flags: u64,
         /// The name of a VFS; servers ignore it.
         vfs: String,

@@ -14,11 +14,18 @@ use crate::field::{
 };
 use crate::response::kind;
 use crate::tuple::{decode_row, encode_row, put_row_types, row_len};
+use crate::value::kind::{BLOB, COUNTED_TEXT};
 use crate::value::{Content, Value, ValueRef};
 use crate::{Header, WireError};
 
 /// The body length in bytes at which a batch is full: one page, as in dqlite.
 pub const BATCH_BYTES: usize = 4096;
+
+/// The flags of an OPEN request that asks for [state reports](crate::state_report), and also for
+/// [counted text](RowsEncoder::with_counted_text) in the rows of its database.
+///
+/// Releases up to 0.3.0 accept no further flag. The flags field therefore has those of the reports, and this word follows the VFS.
+pub const COUNTED_TEXT_FLAGS: u64 = u64::from_le_bytes(*b"nultext1");
 
 /// The chunk size for messages that are sent in parts. The last part may be shorter.
 const PART_BYTES: usize = 256 << 10;
@@ -70,7 +77,7 @@ impl RowsBatch {
         put_columns(&self.columns, out);
         for row in &self.rows {
             check_width(self.columns.len(), row.len())?;
-            encode_row(row.iter().map(Value::as_ref), out)?;
+            encode_row(row.iter().map(Value::as_ref), BLOB, out)?;
         }
         put_u64(out, if self.more { MORE } else { DONE });
         Ok(())
@@ -146,6 +153,8 @@ pub struct RowsEncoder {
     open_at: usize,
     /// The number of rows in the open message.
     open_rows: usize,
+    /// The type of text that contains a NUL.
+    nul_text: u8,
 }
 
 impl RowsEncoder {
@@ -163,12 +172,21 @@ impl RowsEncoder {
             buffer: BytesMut::with_capacity(Header::LEN_BYTES + BATCH_BYTES),
             open_at: 0,
             open_rows: 0,
+            nul_text: BLOB,
         };
         encoder.open();
         encoder
     }
 
-    /// Adds a row. Text that contains a NUL is sent as a blob, because the text encoding would truncate it.
+    /// Sets whether the client accepts text that contains a NUL. By default such text is sent as a blob, because dqlite's
+    /// text encoding would truncate it.
+    #[must_use]
+    pub fn with_counted_text(mut self, is_accepted: bool) -> Self {
+        self.nul_text = if is_accepted { COUNTED_TEXT } else { BLOB };
+        self
+    }
+
+    /// Adds a row.
     ///
     /// # Errors
     /// Returns [`WireError::RowWidth`] if the row does not have one value per column or the result has no columns. The
@@ -189,7 +207,7 @@ impl RowsEncoder {
         if self.open_rows > 0 && self.open_body_len() + row_len(row.clone()) + 8 > BATCH_BYTES {
             self.cut()?;
         }
-        encode_row(row, &mut self.buffer)?;
+        encode_row(row, self.nul_text, &mut self.buffer)?;
         self.open_rows += 1;
         Ok(())
     }
@@ -210,6 +228,7 @@ impl RowsEncoder {
         self.cut()?;
         let body_len = self.open_body_len() + row_len(row.clone()) + 8;
         put_header(&mut self.buffer, self.open_at, body_len, kind::ROWS, 0)?;
+        put_row_types(row.clone(), self.nul_text, &mut self.buffer);
         let mut parts = Parts {
             open: std::mem::take(&mut self.buffer),
             send,
@@ -278,8 +297,7 @@ struct Parts<F> {
 }
 
 impl<E, F: FnMut(Bytes) -> Result<(), E>> Parts<F> {
-    fn row<'a>(&mut self, row: impl Iterator<Item = ValueRef<'a>> + Clone) -> Result<(), E> {
-        put_row_types(row.clone(), &mut self.open);
+    fn row<'a>(&mut self, row: impl Iterator<Item = ValueRef<'a>>) -> Result<(), E> {
         for cell in row {
             match cell.as_cell().content() {
                 Content::Word(word) => put_u64(&mut self.open, word),

@@ -1,7 +1,7 @@
 //! The values and results of RUN, the request for drivers that must behave like SQLite's own.
 //!
-//! dqlite's rows omit the declared types and the number of changed rows, and alter some values: text with a NUL becomes a
-//! blob, and 2 in a BOOLEAN column becomes true. RUN transmits the five storage classes unchanged.
+//! dqlite's rows omit the declared types and the number of changed rows, and convert times and booleans.
+//! RUN transmits the five storage classes unchanged.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

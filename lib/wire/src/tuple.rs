@@ -8,7 +8,7 @@ use bytes::{BufMut, BytesMut};
 
 use crate::WireError;
 use crate::field::{Reader, padding};
-use crate::value::{Value, ValueRef};
+use crate::value::{Value, ValueRef, kind};
 
 /// The width of a parameter tuple's count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,8 +66,13 @@ pub(crate) fn decode_params(
     let kinds = reader.bytes(count, "parameter types")?;
     reader.align("parameter types")?;
     let mut params = Vec::with_capacity(count);
-    for kind in &*kinds {
-        params.push(Value::decode(*kind, reader)?);
+    for code in &*kinds {
+        params.push(Value::decode(*code, reader)?);
+    }
+    // A NUL inside a string has ended it early, and has shifted the values after it.
+    let is_text = |code: &u8| matches!(*code, kind::TEXT | kind::ISO8601);
+    if reader.remaining() > 0 && kinds.iter().any(is_text) {
+        return Err(WireError::NulInText);
     }
     Ok(params)
 }
@@ -91,11 +96,19 @@ pub(crate) fn encode_params(
             4
         }
     };
+    let kinds_at = out.len();
     out.extend(params.iter().map(|value| value.as_ref().kind()));
     out.put_bytes(0, padding(count_len + params.len()));
-    params
-        .iter()
-        .try_for_each(|value| value.as_ref().encode(out))
+    for (at, value) in (kinds_at..).zip(params) {
+        // Only text with a NUL fails.
+        if value.as_ref().encode(out).is_err()
+            && let Some(code) = out.get_mut(at)
+        {
+            *code = kind::COUNTED_TEXT;
+            value.as_ref().as_cell().encode(out)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the padded length of a row's type nibbles, in bytes.
@@ -119,24 +132,29 @@ pub(crate) fn decode_row(columns: usize, reader: &mut Reader) -> Result<Vec<Valu
         return Err(WireError::Truncated("a row"));
     }
     let mut row = Vec::with_capacity(columns);
-    for (_, kind) in (0..columns).zip(nibbles.iter().flat_map(|byte| [byte & 0xf, byte >> 4])) {
-        row.push(Value::decode_cell(kind, reader)?);
+    for (_, code) in (0..columns).zip(nibbles.iter().flat_map(|byte| [byte & 0xf, byte >> 4])) {
+        row.push(Value::decode_cell(code, reader)?);
     }
     Ok(row)
 }
 
-/// Writes a row tuple.
+/// Writes a row tuple. Text that contains a NUL gets the type `nul_text`.
 pub(crate) fn encode_row<'a>(
     mut row: impl Iterator<Item = ValueRef<'a>> + Clone,
+    nul_text: u8,
     out: &mut BytesMut,
 ) -> Result<(), WireError> {
-    put_row_types(row.clone(), out);
+    put_row_types(row.clone(), nul_text, out);
     row.try_for_each(|value| value.as_cell().encode(out))
 }
 
 /// Writes the type nibbles that start a row tuple.
-pub(crate) fn put_row_types<'a>(row: impl Iterator<Item = ValueRef<'a>>, out: &mut BytesMut) {
-    let mut kinds = row.map(|value| value.as_cell().kind());
+pub(crate) fn put_row_types<'a>(
+    row: impl Iterator<Item = ValueRef<'a>>,
+    nul_text: u8,
+    out: &mut BytesMut,
+) {
+    let mut kinds = row.map(|value| value.cell_kind(nul_text));
     let mut types = 0;
     while let Some(low) = kinds.next() {
         out.put_u8(low | (kinds.next().unwrap_or(0) << 4));

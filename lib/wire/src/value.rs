@@ -22,6 +22,8 @@ pub(crate) mod kind {
     pub(crate) const UNIX_TIME: u8 = 9;
     pub(crate) const ISO8601: u8 = 10;
     pub(crate) const BOOLEAN: u8 = 11;
+    /// Text that contains a NUL, in the layout of a blob. dqlite lacks this type.
+    pub(crate) const COUNTED_TEXT: u8 = 12;
 }
 
 /// An owned value.
@@ -45,7 +47,7 @@ pub enum Value {
     UnixTime(i64),
     /// An ISO-8601 time, from text in a column declared as a time.
     Iso8601(String),
-    /// A boolean, from an integer in a column declared BOOLEAN.
+    /// A boolean, from 0 or 1 in a column declared BOOLEAN.
     Boolean(bool),
 }
 
@@ -100,15 +102,16 @@ impl Value {
         Ok(match code {
             kind::INTEGER => Self::Integer(reader.i64("an integer")?),
             kind::FLOAT => Self::Float(f64::from_bits(reader.u64("a float")?)),
-            kind::TEXT => Self::Text(reader.text()?),
+            kind::TEXT => Self::Text(reader.whole_text()?),
             kind::BLOB => Self::Blob(reader.blob()?),
             kind::NULL => {
                 reader.u64("a null")?;
                 Self::Null
             }
             kind::UNIX_TIME => Self::UnixTime(reader.i64("a time")?),
-            kind::ISO8601 => Self::Iso8601(reader.text()?),
+            kind::ISO8601 => Self::Iso8601(reader.whole_text()?),
             kind::BOOLEAN => Self::Boolean(reader.u64("a boolean")? != 0),
+            kind::COUNTED_TEXT => Self::Text(reader.counted_text()?),
             other => return Err(WireError::UnknownValueType(other)),
         })
     }
@@ -116,8 +119,16 @@ impl Value {
     /// Like `decode`, but for result rows. SQLite allows any bytes in text, and one such cell must not fail the whole
     /// result, so invalid UTF-8 is decoded as a blob.
     pub(crate) fn decode_cell(code: u8, reader: &mut Reader) -> Result<Self, WireError> {
-        if code != kind::TEXT && code != kind::ISO8601 {
-            return Self::decode(code, reader);
+        match code {
+            kind::TEXT | kind::ISO8601 => {}
+            // dqlite sends any integer of a BOOLEAN column with this type.
+            kind::BOOLEAN => {
+                return Ok(match reader.i64("a boolean")? {
+                    truth @ (0 | 1) => Self::Boolean(truth == 1),
+                    other => Self::Integer(other),
+                });
+            }
+            _ => return Self::decode(code, reader),
         }
         let bytes = reader.text_bytes()?;
         Ok(match std::str::from_utf8(&bytes) {
@@ -188,8 +199,16 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// Returns the value as it is sent in a row. Text that contains a NUL becomes a blob, because the text encoding
-    /// would truncate it.
+    /// Returns the value's type in a row. Text that contains a NUL has the type `nul_text`.
+    pub(crate) fn cell_kind(self, nul_text: u8) -> u8 {
+        match self {
+            Self::Text(text) | Self::Iso8601(text) if contains_nul(text) => nul_text,
+            other => other.kind(),
+        }
+    }
+
+    /// Returns the value in its layout. Text that contains a NUL has that of a blob, because the text encoding would
+    /// truncate it.
     pub(crate) fn as_cell(self) -> Self {
         match self {
             Self::Text(text) | Self::Iso8601(text) if contains_nul(text) => {

@@ -44,7 +44,7 @@ use ferrolite_memory::Purpose;
 use ferrolite_socket::{MemoryStream, Socket, Transport};
 use ferrolite_wire::outcome::{Horizon, Ticket};
 use ferrolite_wire::state_report::{OPEN_FLAGS, StateReport};
-use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, heartbeat};
+use ferrolite_wire::{COUNTED_TEXT_FLAGS, ErrorCode, Request, Response, Value, Version, heartbeat};
 use tokio::time::{Instant, Sleep};
 
 pub(crate) use self::admin::{consensus_role, node_infos};
@@ -409,11 +409,11 @@ impl Connection {
     async fn execute_other(&mut self, request: Request) -> Result<(), Failure> {
         let response = match request {
             Request::Open { name, flags, vfs } => {
-                self.reports_state |= flags == OPEN_FLAGS;
+                self.reports_state |= matches!(flags, OPEN_FLAGS | COUNTED_TEXT_FLAGS);
                 if vfs == go_transactions::VFS {
                     self.go_transaction.get_or_insert(GoTransaction::None);
                 }
-                self.open(&name, &vfs).await?
+                self.open(&name, flags, &vfs).await?
             }
             Request::Prepare { db, sql, with_tail } => self.prepare(db, sql, with_tail).await?,
             Request::Finalize { db, stmt } => {
@@ -492,7 +492,7 @@ impl Connection {
         wait_until_serving(&self.context.handle, self.context.options.busy_timeout).await
     }
 
-    async fn open(&mut self, name: &str, vfs: &str) -> Result<Response, Failure> {
+    async fn open(&mut self, name: &str, flags: u64, vfs: &str) -> Result<Response, Failure> {
         if self.databases.len() >= MAX_OPEN_DATABASES {
             return Err(Failure::new(
                 ErrorCode::NOMEM,
@@ -512,6 +512,9 @@ impl Connection {
         let mut database =
             ClientDatabase::open(&self.context.handle, options, Create::OnOpen).await?;
         database.concurrency = concurrency;
+        if flags == COUNTED_TEXT_FLAGS {
+            database.accept_counted_text();
+        }
         database.set_user(self.access.name().await);
         database.set_read_rights(Some(Arc::new(self.access.subject().clone())));
         database.client.is(self.access.description());

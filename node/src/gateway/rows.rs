@@ -92,7 +92,8 @@ impl RowFormat for Messages {
         let mut step = session.sql.step(&mut cached.statement)?;
         let shape = cached.shape();
         let (mut encoder, kinds) = (
-            RowsEncoder::with_preamble(&shape.preamble),
+            RowsEncoder::with_preamble(&shape.preamble)
+                .with_counted_text(session.accepts_counted_text),
             Arc::clone(&shape.kinds),
         );
         // The rows of a write are charged by the session, which can undo it.

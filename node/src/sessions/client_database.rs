@@ -80,6 +80,8 @@ pub(crate) struct ClientDatabase {
     pub(super) staleness: Option<Staleness>,
     /// The forms of BEGIN that start a [concurrent] transaction.
     pub(crate) concurrency: Concurrency,
+    /// The client has asked for [counted text](ferrolite_wire::COUNTED_TEXT_FLAGS) in rows.
+    accepts_counted_text: bool,
     /// The client's access level.
     pub(crate) level: Level,
     /// The user name that the change feed reports for the client's writes.
@@ -130,6 +132,14 @@ impl ClientDatabase {
         self.level = level;
         if let SessionState::Open(session) = &mut self.state {
             session.refuses_writes = level < Level::Write || self.is_placeholder;
+        }
+    }
+
+    /// Lets the rows of dqlite's protocol have text that contains a NUL.
+    pub(crate) fn accept_counted_text(&mut self) {
+        self.accepts_counted_text = true;
+        if let SessionState::Open(session) = &mut self.state {
+            session.accepts_counted_text = true;
         }
     }
 

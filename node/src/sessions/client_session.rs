@@ -95,6 +95,8 @@ pub(crate) struct ClientSession {
     pub(super) linearizable: bool,
     /// Statements cannot run in a shared session, which lacks the client's functions.
     has_own_functions: bool,
+    /// The client has asked for [counted text](ferrolite_wire::COUNTED_TEXT_FLAGS) in rows.
+    pub(crate) accepts_counted_text: bool,
     /// The client may not write.
     pub(super) refuses_writes: bool,
     /// The user name that the change feed reports.
@@ -240,6 +242,7 @@ impl ClientSession {
             is_commit_deferred: false,
             linearizable: true,
             has_own_functions: false,
+            accepts_counted_text: false,
             refuses_writes: true,
             user: None,
             claim: None,

@@ -51,13 +51,14 @@ impl DeclaredType {
         }
     }
 
-    /// Converts a value of such a column to its wire type.
+    /// Converts a value of such a column to its wire type, if clients can convert that back.
     pub(crate) fn wire(self, value: ValueRef<'_>) -> ferrolite_wire::ValueRef<'_> {
         use ferrolite_wire::ValueRef as Wire;
         match (self, value) {
             (Self::Time, ValueRef::Integer(seconds)) => Wire::UnixTime(seconds),
-            (Self::Time, ValueRef::Text(text)) => Wire::Iso8601(text),
-            (Self::Boolean, ValueRef::Integer(integer)) => Wire::Boolean(integer != 0),
+            // go-dqlite reads an empty time as NULL.
+            (Self::Time, ValueRef::Text(text)) if !text.is_empty() => Wire::Iso8601(text),
+            (Self::Boolean, ValueRef::Integer(truth @ (0 | 1))) => Wire::Boolean(truth == 1),
             (_, ValueRef::Null) => Wire::Null,
             (_, ValueRef::Integer(integer)) => Wire::Integer(integer),
             (_, ValueRef::Real(real)) => Wire::Float(real),
@@ -90,10 +91,12 @@ mod tests {
         let time = DeclaredType::of(Some("datetime"));
         assert_eq!(time.wire(ValueRef::Integer(7)), Wire::UnixTime(7));
         assert_eq!(time.wire(ValueRef::Text("x")), Wire::Iso8601("x"));
+        assert_eq!(time.wire(ValueRef::Text("")), Wire::Text(""));
         assert_eq!(time.wire(ValueRef::Null), Wire::Null);
         assert_eq!(time.wire(ValueRef::Real(0.5)), Wire::Float(0.5));
         let truth = DeclaredType::of(Some("BOOLEAN"));
-        assert_eq!(truth.wire(ValueRef::Integer(2)), Wire::Boolean(true));
+        assert_eq!(truth.wire(ValueRef::Integer(1)), Wire::Boolean(true));
+        assert_eq!(truth.wire(ValueRef::Integer(2)), Wire::Integer(2));
         assert_eq!(truth.wire(ValueRef::Text("no")), Wire::Text("no"));
         assert_eq!(
             DeclaredType::of(None).wire(ValueRef::Integer(1)),

@@ -6,8 +6,7 @@
 
 use std::sync::Arc;
 
-use ferrolite_wire::state_report::OPEN_FLAGS;
-use ferrolite_wire::{Request, Response};
+use ferrolite_wire::{COUNTED_TEXT_FLAGS, Request, Response};
 
 use super::{PreparedSql, Session};
 use crate::Error;
@@ -105,7 +104,7 @@ impl Session {
                     let staleness = self.open_params.staleness;
                     let request = Request::Open {
                         name: self.open_params.database.clone(),
-                        flags: OPEN_FLAGS,
+                        flags: COUNTED_TEXT_FLAGS,
                         vfs: staleness.map(Staleness::vfs).unwrap_or_default(),
                     };
                     (request, Pending::Open)

@@ -11,13 +11,14 @@ use crate::changes::{History, Position};
 use crate::field::Reader;
 use crate::outcome::{Horizon, Ticket};
 use crate::run::{MAX_RUNS, decode_values, value_count};
+use crate::state_report::OPEN_FLAGS;
 use crate::tuple::{ParamsSchema, decode_params, params_count};
-use crate::{Header, NodesFormat, Role, Value, WORD_BYTES, WireError};
+use crate::{COUNTED_TEXT_FLAGS, Header, NodesFormat, Role, Value, WORD_BYTES, WireError};
 
 /// Decodes a request's body.
 ///
 /// Words after the last field are ignored, as is the body of a request without fields, because newer clients may send
-/// more. Blobs share the body's memory.
+/// more. The exception is a list of parameters with a string. Blobs share the body's memory.
 ///
 /// # Errors
 /// Returns a decoding error if the request is malformed. Only [`WireError::BodyLength`] is fatal to the connection.
@@ -30,11 +31,14 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
         kind::CLIENT => Request::Client {
             id: r.u64("a client id")?,
         },
-        kind::OPEN => Request::Open {
-            name: r.text()?,
-            flags: r.u64("open flags")?,
-            vfs: r.text()?,
-        },
+        kind::OPEN => {
+            let (name, flags, vfs) = (r.text()?, r.u64("open flags")?, r.text()?);
+            let flags = match (flags, r.peek_word().map(u64::from_le_bytes)) {
+                (OPEN_FLAGS, Some(COUNTED_TEXT_FLAGS)) => COUNTED_TEXT_FLAGS,
+                _ => flags,
+            };
+            Request::Open { name, flags, vfs }
+        }
         kind::PREPARE => Request::Prepare {
             db: r.u64("a database id")?,
             sql: r.text()?,

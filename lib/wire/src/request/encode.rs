@@ -7,11 +7,12 @@ use super::{
     DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, MEMBERSHIP_FORCE, Request,
     STATUS_STATEMENTS, kind,
 };
-use crate::WireError;
 use crate::changes::{History, Position};
 use crate::field::{put_blob, put_message, put_text, put_texts, put_u32, put_u64, put_words};
 use crate::run::encode_values;
+use crate::state_report::OPEN_FLAGS;
 use crate::tuple::{ParamsSchema, encode_params};
+use crate::{COUNTED_TEXT_FLAGS, WireError};
 
 impl Request {
     /// The message type of INTERRUPT, which a server detects ahead of queued requests.
@@ -24,7 +25,7 @@ impl Request {
     /// Appends the request's header and body to `out`. Statements with more than 255 parameters use schema 1.
     ///
     /// # Errors
-    /// Returns [`WireError::NulInText`] if a string contains a NUL, and [`WireError::TooLarge`] if the message is too
+    /// Returns [`WireError::NulInText`] if a string other than a parameter contains a NUL, and [`WireError::TooLarge`] if the message is too
     /// large. `out` is then unchanged.
     pub fn encode(&self, out: &mut BytesMut) -> Result<(), WireError> {
         let schema = self.schema();
@@ -113,8 +114,12 @@ impl Request {
             Self::Client { id } | Self::Remove { id } | Self::Transfer { id } => put_u64(out, *id),
             Self::Open { name, flags, vfs } => {
                 put_text(out, name)?;
-                put_u64(out, *flags);
+                let counts_text = *flags == COUNTED_TEXT_FLAGS;
+                put_u64(out, if counts_text { OPEN_FLAGS } else { *flags });
                 put_text(out, vfs)?;
+                if counts_text {
+                    put_u64(out, *flags);
+                }
             }
             Self::Prepare { db, sql, .. } => {
                 put_u64(out, *db);

@@ -442,22 +442,75 @@ fn a_slow_result_can_be_cut() {
     assert_eq!((last[0].1.rows.len(), last[0].1.more), (0, false));
 }
 
-/// Text with a NUL is sent as a blob in a row. As a parameter it is rejected, and the buffer is unchanged.
+/// Text with a NUL stays text, except in the rows of a client that has not asked for that. In SQL it is rejected, and the
+/// buffer is unchanged.
 #[test]
 fn nul_in_text_is_not_lost() {
-    let mut encoder = RowsEncoder::new(&["t"]);
-    encoder.push(&[ValueRef::Text("a\0b")]).unwrap();
-    let batch = &batches(&encoder.finish().unwrap())[0].1;
-    assert_eq!(batch.rows, [[Value::Blob(Bytes::from_static(b"a\0b"))]]);
+    for (is_accepted, expected) in [(false, b"a\0b".into()), (true, Value::from("a\0b"))] {
+        let mut encoder = RowsEncoder::new(&["t"]).with_counted_text(is_accepted);
+        encoder.push(&[ValueRef::Text("a\0b")]).unwrap();
+        assert_eq!(batches(&encoder.finish().unwrap())[0].1.rows, [[expected]]);
+    }
 
-    let mut wire = BytesMut::from(&b"before"[..]);
-    let request = Request::ExecSql {
+    let request = |sql: &str| Request::ExecSql {
         db: 0,
-        sql: "SELECT ?".into(),
-        params: vec!["a\0b".into()],
+        sql: sql.into(),
+        params: vec![1.into(), "a\0b".into(), "c".into()],
     };
-    assert!(request.encode(&mut wire).unwrap_err().is_encoding());
-    assert_eq!(&wire[..], b"before");
+    let mut wire = BytesMut::from(&b"before"[..]);
+    assert!(request("\0").encode(&mut wire).unwrap_err().is_encoding());
+    assert_eq!(&wire.split()[..], b"before");
+    request("SELECT ?").encode(&mut wire).unwrap();
+    assert_eq!(decoded(wire), Ok(request("SELECT ?")));
+}
+
+fn decoded(mut wire: BytesMut) -> Result<Request, ferrolite_wire::WireError> {
+    let Ok(Progress::Message(header, body)) = take_message(&mut wire, u64::MAX) else {
+        panic!("the message is incomplete");
+    };
+    decode_request(header, body)
+}
+
+/// go-dqlite sends a string with a NUL in the layout of any other. It must be neither truncated nor read as other parameters.
+#[test]
+fn a_nul_inside_a_terminated_parameter_is_refused() {
+    for text in ["a#b", "seven77#b", "eight888#and more words"] {
+        let (db, stmt, params) = (0, 0, vec![text.into(), 7.into()]);
+        let mut wire = BytesMut::new();
+        Request::Exec { db, stmt, params }
+            .encode(&mut wire)
+            .unwrap();
+        *wire.iter_mut().find(|byte| **byte == b'#').unwrap() = 0;
+        assert_eq!(decoded(wire), Err(ferrolite_wire::WireError::NulInText));
+    }
+}
+
+/// dqlite sends every integer of a BOOLEAN column as a boolean.
+#[test]
+fn a_boolean_cell_keeps_its_integer() {
+    let mut encoder = RowsEncoder::new(&["b"]);
+    encoder.push(&[ValueRef::Boolean(true)]).unwrap();
+    let mut wire = encoder.finish().unwrap().to_vec();
+    let value = wire.len() - 16;
+    wire[value..value + 8].copy_from_slice(&(-1_i64).to_le_bytes());
+    assert_eq!(batches(&wire)[0].1.rows, [[Value::Integer(-1)]]);
+}
+
+/// Releases up to 0.3.0 see a request for state reports.
+#[test]
+fn the_request_for_counted_text_extends_that_for_reports() {
+    let [reports, counted] = [
+        ferrolite_wire::state_report::OPEN_FLAGS,
+        ferrolite_wire::COUNTED_TEXT_FLAGS,
+    ]
+    .map(|flags| {
+        let (name, vfs, mut wire) = ("a".to_owned(), String::new(), BytesMut::new());
+        let request = Request::Open { name, flags, vfs };
+        request.encode(&mut wire).unwrap();
+        assert_eq!(decoded(wire.clone()), Ok(request));
+        wire.split_off(Header::LEN_BYTES)
+    });
+    assert_eq!(counted, [&reports[..], b"nultext1"].concat());
 }
 
 /// Blobs are slices of the received message, not copies.

@@ -116,6 +116,7 @@ impl ClientDatabase {
             aborted: None,
             deletes: false,
             claim: None,
+            accepts_counted_text: false,
             may_commit: false,
             is_placeholder: false,
             is_stateless: true,

@@ -216,6 +216,7 @@ impl ClientDatabase {
             Ok(mut session) => {
                 session.linearizable = self.staleness.is_none();
                 session.refuses_writes = self.level < Level::Write;
+                session.accepts_counted_text = self.accepts_counted_text;
                 session.user.clone_from(&self.user);
                 if let Some(functions) = &self.functions {
                     session.set_functions(functions);
