@@ -1,8 +1,18 @@
 //! JSON documents in columns and parameters.
 
+use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _};
 
-use crate::Value;
+use crate::{Value, ValueError};
+
+/// Serializes data as a JSON document.
+pub(super) fn print<T: Serialize + ?Sized>(data: &T) -> Result<String, ValueError> {
+    let text = serde_json::to_string(data).map_err(ValueError::new)?;
+    if text.contains("null") {
+        super::finite::check(data).map_err(ValueError::new)?;
+    }
+    Ok(text)
+}
 
 /// Parses a value as a JSON document. SQLite stores a document that is only a number as a number.
 pub(super) fn parse<T: DeserializeOwned>(value: &Value) -> serde_json::Result<T> {
@@ -40,13 +50,12 @@ mod conversions {
     use serde::Serialize;
     use serde::de::DeserializeOwned;
 
-    use super::{Json, parse};
+    use super::{Json, parse, print};
     use crate::{FromRow, FromValue, IntoValue, Result, Row, Value, ValueError};
 
     impl<T: Serialize> IntoValue for Json<T> {
         fn into_value(self) -> Result<Value, ValueError> {
-            let text = serde_json::to_string(&self.0).map_err(ValueError::new)?;
-            Ok(Value::Text(text))
+            print(&self.0).map(Value::Text)
         }
     }
 

@@ -5,6 +5,8 @@ mod column;
 #[cfg(feature = "serde")]
 mod deserialize;
 #[cfg(feature = "serde")]
+mod finite;
+#[cfg(feature = "serde")]
 mod json;
 mod libraries;
 mod named;

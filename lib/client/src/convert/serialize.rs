@@ -36,7 +36,7 @@ pub(super) fn value<T: Serialize + ?Sized>(data: &T) -> Result<Value, ValueError
 /// Like [`value`]. In a map, a JSON string or boolean is a plain value, as when a row is read into that map.
 fn convert<T: Serialize + ?Sized>(data: &T, is_in_map: bool) -> Result<Value, ValueError> {
     let scalar = |form| data.serialize(ScalarSerializer { form, is_in_map });
-    let json = || serde_json::to_string(data).map_err(ValueError::new);
+    let json = || super::json::print(data);
     let form = match TimeForm::of::<T>() {
         Some(TimeForm::Tuple(parts)) => Form::Time(parts),
         _ => Form::Readable,

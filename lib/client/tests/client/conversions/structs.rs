@@ -428,3 +428,14 @@ async fn optional_flattened_structs_are_not_lost() {
     let inner = BTreeMap::from([("a".to_owned(), Any::Number(1))]);
     assert_eq!(read("a", (1,)).await, Ok(Flat { inner }));
 }
+
+#[test]
+fn json_text_refuses_numbers_that_it_cannot_represent() {
+    use ferrolite_client::{IntoValue, Serde};
+    let json = |number: f64| Serde(vec![("a", Some(number)), ("b", None)]).into_value();
+    assert_eq!(json(0.5).unwrap(), r#"[["a",0.5],["b",null]]"#.into());
+    for number in [f64::NAN, f64::INFINITY] {
+        let error = json(number).unwrap_err().to_string();
+        assert!(error.contains("JSON cannot represent"), "{error}");
+    }
+}
