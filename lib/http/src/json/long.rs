@@ -15,8 +15,6 @@ const PIECE_BYTES: usize = 6 << 10;
 #[derive(Clone, Copy)]
 pub(crate) enum Long<'v> {
     Text(&'v str),
-    /// A string in which invalid UTF-8 is replaced.
-    Lossy(&'v [u8]),
     Base64(&'static GeneralPurpose, &'v [u8]),
     /// An array of integers.
     Bytes(&'v [u8]),
@@ -36,15 +34,6 @@ impl Long<'_> {
         out.push(open);
         match self {
             Self::Text(text) => escape(out, text).await?,
-            Self::Lossy(bytes) => {
-                for part in bytes.utf8_chunks() {
-                    escape(out, part.valid()).await?;
-                    if !part.invalid().is_empty() {
-                        out.push("\u{fffd}");
-                        out.flush_if_full().await?;
-                    }
-                }
-            }
             Self::Base64(alphabet, bytes) => {
                 for piece in bytes.chunks(PIECE_BYTES) {
                     alphabet.encode_string(piece, out.text());

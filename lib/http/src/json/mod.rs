@@ -60,14 +60,24 @@ pub(crate) fn number(out: &mut String, number: impl std::fmt::Display) {
     let _ = write!(out, "{number}");
 }
 
-/// Writes a float in the shortest form that round-trips, as Go and JavaScript do. Non-finite values become `null`.
+/// A number that overflows a double, which is how SQLite writes infinity in JSON.
+pub(crate) const INFINITY: &str = "9.0e+999";
+
+/// Writes a float in the shortest form that round-trips, as Go and JavaScript do. A whole number looks like an integer only if
+/// that integer is the same number.
 pub(crate) fn float(out: &mut String, float: f64) {
+    const EXACT_INTEGERS: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
     let size = float.abs();
-    if !float.is_finite() {
+    if float.is_nan() {
         out.push_str("null");
+    } else if float.is_infinite() {
+        out.extend((float < 0.0).then_some('-'));
+        out.push_str(INFINITY);
+    } else if size == 0.0 && float.is_sign_negative() {
+        out.push_str("-0.0");
     } else if size != 0.0 && size < 1e-6 {
         number(out, format_args!("{float:e}"));
-    } else if size >= 1e21 {
+    } else if size > EXACT_INTEGERS {
         let digits = format!("{float:e}");
         out.push_str(&digits.replace('e', "e+"));
     } else {
@@ -138,11 +148,13 @@ mod tests {
             (1.0, "1"),
             (-0.5, "-0.5"),
             (0.0, "0"),
-            (1e20, "100000000000000000000"),
+            (-0.0, "-0.0"),
+            (1e15, "1000000000000000"),
+            (2f64.powi(60), "1.152921504606847e+18"),
             (1e21, "1e+21"),
             (1.5e-7, "1.5e-7"),
             (0.000_001, "0.000001"),
-            (f64::INFINITY, "null"),
+            (f64::NEG_INFINITY, "-9.0e+999"),
         ] {
             assert_eq!(written(value), expected);
         }

@@ -258,6 +258,10 @@ fn value(reader: &mut Reader<'_>) -> Result<Option<Value>, Error> {
         Token::Bool(truth) => Value::Integer(truth.into()),
         Token::Number(number) => match number.parse() {
             Ok(integer) if number != "-0" => Value::Integer(integer),
+            _ if number == json::INFINITY => Value::Float(f64::INFINITY),
+            _ if number.strip_prefix('-') == Some(json::INFINITY) => {
+                Value::Float(f64::NEG_INFINITY)
+            }
             _ => Value::Float(json::real(number)?),
         },
         Token::Text(text) => {

@@ -1,5 +1,6 @@
 //! Encodes the result of a statement in rqlite's JSON format: rows, or change counts.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use ferrolite_wire::Value;
@@ -65,6 +66,9 @@ impl<'o> ResultWriter<'o> {
 
     /// Writes the fields before the rows. `first` is the first row, or empty if there are no rows.
     fn open(&mut self, first: &[Value]) {
+        for (column, value) in self.columns.iter_mut().zip(first) {
+            column.format = column.format.starting_with(value);
+        }
         let out = self.out.text();
         out.push('{');
         let types = |out: &mut String, at: usize| {
@@ -210,11 +214,20 @@ impl Rows for ResultWriter<'_> {
         });
         self.columns = columns.collect();
         if self.form.associative {
-            let name = |at: &usize| self.columns.get(*at).map(|column| &column.name);
-            // As Go encodes a map: sorted by name, and the last of duplicate names wins.
-            let mut order: Vec<usize> = (0..self.columns.len()).rev().collect();
-            order.sort_by_key(name);
-            order.dedup_by_key(|at| name(at));
+            // As Go encodes a map: sorted by name, and the last of equal names keeps it. The others get a suffix.
+            let mut taken =
+                HashSet::<String>::from_iter(self.columns.iter().map(|it| it.name.clone()));
+            let mut seen = HashSet::new();
+            for (at, column) in self.columns.iter_mut().enumerate().rev() {
+                if !seen.insert(column.name.clone()) {
+                    let mut names = (at + 1..).map(|number| format!("{}:{number}", column.name));
+                    column.name = names
+                        .find(|it| taken.insert(it.clone()))
+                        .unwrap_or_default();
+                }
+            }
+            let mut order: Vec<usize> = (0..self.columns.len()).collect();
+            order.sort_by_key(|at| self.columns.get(*at).map(|column| &column.name));
             self.order = order;
         }
     }

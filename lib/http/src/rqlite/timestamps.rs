@@ -2,22 +2,27 @@
 
 use std::fmt::Write;
 
+use ferrolite_wire::Value;
 use ferrolite_wire::changes::json::date_time;
 use jiff::civil::Date;
 
-/// Numbers of greater magnitude are interpreted as milliseconds.
-const MAX_SECONDS: i64 = 1_000_000_000_000;
-/// Go's zero time, which is returned for a string that is not a timestamp.
-pub(crate) const ZERO: &str = "0001-01-01T00:00:00Z";
+/// The Unix times of the years 1 to 9999.
+const SECONDS: std::ops::Range<i64> = -62_135_596_800..253_402_300_800;
 
-/// Converts a string in a timestamp column. Returns [`ZERO`] if it cannot be parsed.
-pub(crate) fn of_text(text: &str) -> String {
-    read(text).unwrap_or_else(|| ZERO.to_owned())
+/// Converts a value of a timestamp column, if RFC 3339 has its exact time. An integer is Unix time in seconds.
+pub(crate) fn of_value(value: &Value) -> Option<String> {
+    match value {
+        Value::Integer(seconds) if SECONDS.contains(seconds) => Some(write(*seconds, 0)),
+        Value::Text(text) => read(text),
+        _ => None,
+    }
 }
 
-/// Parses `YYYY-MM-DD[( |T)HH:MM[:SS[.FRACTION]][±HH:MM]][Z]`.
+/// Parses `YYYY-MM-DD[( |T)HH:MM[:SS[.FRACTION][±HH:MM]]][Z]`, with at most one of the zones.
 fn read(text: &str) -> Option<String> {
-    let text = text.strip_suffix('Z').unwrap_or(text);
+    let (text, is_utc) = text
+        .strip_suffix('Z')
+        .map_or((text, false), |it| (it, true));
     let (date, time) = text.split_at_checked(10)?;
     let (year, month, day) = (field(date, 0, 4)?, field(date, 5, 2)?, field(date, 8, 2)?);
     let is_date = date.get(4..5) == Some("-") && date.get(7..8) == Some("-");
@@ -45,13 +50,16 @@ fn read(text: &str) -> Option<String> {
         return None;
     }
     let offset = match offset {
-        "" | "+00:00" | "-00:00" => "Z",
+        "" => "Z",
+        _ if is_utc => return None,
+        "+00:00" | "-00:00" => "Z",
         offset if offset.len() == 6 && offset.get(3..4) == Some(":") => {
             (field(offset, 1, 2)? <= 24 && field(offset, 4, 2)? < 60).then_some(offset)?
         }
         _ => return None,
     };
-    let digits = digits.get(..9).unwrap_or(digits).trim_end_matches('0');
+    // Clients keep nanoseconds at most.
+    let digits = Some(digits.trim_end_matches('0')).filter(|it| it.len() <= 9)?;
     let point = if digits.is_empty() { "" } else { "." };
     Some(format!("{date}T{minutes}:{seconds}{point}{digits}{offset}"))
 }
@@ -61,16 +69,6 @@ fn field(text: &str, at: usize, length: usize) -> Option<i16> {
     let digits = text.get(at..at + length)?;
     let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
     is_number.then(|| digits.parse().ok())?
-}
-
-/// Converts a number in a timestamp column: Unix time in seconds, or in milliseconds beyond [`MAX_SECONDS`].
-pub(crate) fn of_number(number: i64) -> String {
-    let is_milliseconds = !(-MAX_SECONDS..=MAX_SECONDS).contains(&number);
-    if is_milliseconds {
-        write(number.div_euclid(1000), number.rem_euclid(1000) * 1_000_000)
-    } else {
-        write(number, 0)
-    }
 }
 
 /// Formats a Unix time.
@@ -105,11 +103,11 @@ mod tests {
             ("2024-07-06 19:39:32+02:00", "2024-07-06T19:39:32+02:00"),
             ("2024-02-29", "2024-02-29T00:00:00Z"),
         ] {
-            assert_eq!(of_text(text), expected);
+            assert_eq!(read(text).as_deref(), Some(expected));
         }
     }
 
-    /// Any invalid string becomes Go's zero time.
+    /// A string that is no time, or that would lose a part, is not converted.
     #[test]
     fn texts_that_are_no_times() {
         for text in [
@@ -128,12 +126,15 @@ mod tests {
             "2023-01-01 10:00:00.1x",
             "2023-01-01 10:00:0ä",
             "2023-01-01 10:00:00+2",
+            "2023-01-01 10:00:00+0100",
+            "2023-01-01 10:00:00+01:00Z",
+            "2023-01-01 10:00:00.1234567891",
         ] {
-            assert_eq!(of_text(text), ZERO, "{text}");
+            assert_eq!(read(text), None, "{text}");
         }
     }
 
-    /// Numbers are seconds, and very large ones are milliseconds.
+    /// Numbers are seconds, and are converted only within the years of RFC 3339.
     #[test]
     fn numbers() {
         for (number, expected) in [
@@ -141,14 +142,13 @@ mod tests {
             (-1, "1969-12-31T23:59:59Z"),
             (951_782_400, "2000-02-29T00:00:00Z"),
             (1_076_742_909, "2004-02-14T07:15:09Z"),
-            (1_076_742_909_250, "2004-02-14T07:15:09.25Z"),
-            (-62_135_596_800, ZERO),
-            (253_402_300_800, "10000-01-01T00:00:00Z"),
-            (MAX_SECONDS, "33658-09-27T01:46:40Z"),
-            (i64::MAX, "292278994-08-17T07:12:55.807Z"),
-            (i64::MIN, "-292275055-05-16T16:47:04.192Z"),
+            (SECONDS.start, "0001-01-01T00:00:00Z"),
+            (SECONDS.end - 1, "9999-12-31T23:59:59Z"),
         ] {
-            assert_eq!(of_number(number), expected);
+            assert_eq!(of_value(&number.into()).as_deref(), Some(expected));
+        }
+        for number in [SECONDS.start - 1, SECONDS.end, 1_076_742_909_250, i64::MIN] {
+            assert_eq!(of_value(&number.into()), None);
         }
     }
 }

@@ -1,4 +1,6 @@
 //! Encodes values by the declared type of their column, as rqlite and the Go SQLite driver do.
+//!
+//! Unlike there, a value is converted only if the result still denotes it. Any other is sent as it is stored.
 
 use base64::engine::general_purpose::STANDARD;
 use ferrolite_wire::{Value, ValueRef};
@@ -11,8 +13,12 @@ use crate::json::{self, Long};
 pub(super) enum ValueFormat {
     Boolean,
     Time,
-    /// Blobs are encoded as strings.
+    /// Blobs of valid UTF-8 are encoded as strings.
     Text,
+    /// Whole numbers need no fraction.
+    Real,
+    /// The reported type is that of the first row's value, and says nothing about a blob.
+    Untyped,
     Plain,
 }
 
@@ -30,48 +36,74 @@ impl ValueFormat {
         match declared {
             "boolean" => Self::Boolean,
             "date" | "datetime" | "timestamp" => Self::Time,
-            "" | "text" | "json" => Self::Text,
+            "" => Self::Untyped,
+            "text" | "json" => Self::Text,
             _ if TEXTS.iter().any(|text| declared.starts_with(text)) => Self::Text,
+            _ if ["real", "floa", "doub"]
+                .iter()
+                .any(|it| declared.starts_with(it)) =>
+            {
+                Self::Real
+            }
             _ => Self::Plain,
+        }
+    }
+
+    /// The format of a column whose first row has this value.
+    pub(super) fn starting_with(self, first: &Value) -> Self {
+        match (self, first) {
+            (Self::Untyped, Value::Blob(_) | Value::Float(_)) => Self::of(type_of(first)),
+            _ => self,
+        }
+    }
+
+    /// Clients decode Base64 by the reported type. If that is no blob's, only an array cannot be mistaken for text.
+    fn blob(self, bytes: &[u8], as_array: bool) -> Long<'_> {
+        match self {
+            _ if as_array => Long::Bytes(bytes),
+            Self::Text => str::from_utf8(bytes).map_or(Long::Bytes(bytes), Long::Text),
+            Self::Untyped => Long::Bytes(bytes),
+            _ => Long::Base64(&STANDARD, bytes),
         }
     }
 
     /// Returns a value that is too long to [write](Self::write) at once.
     pub(super) fn long(self, value: &Value, bytes_as_array: bool) -> Option<Long<'_>> {
-        if !Long::is_needed(value.as_ref().content_len()) {
-            return None;
-        }
-        match (self, value.as_ref()) {
-            (Self::Time, ValueRef::Text(_)) => None,
-            (_, ValueRef::Text(text) | ValueRef::Iso8601(text)) => Some(Long::Text(text)),
-            (Self::Text, ValueRef::Blob(bytes)) => Some(Long::Lossy(bytes)),
-            (_, ValueRef::Blob(bytes)) if bytes_as_array => Some(Long::Bytes(bytes)),
-            (_, ValueRef::Blob(bytes)) => Some(Long::Base64(&STANDARD, bytes)),
+        match value.as_ref() {
+            short if !Long::is_needed(short.content_len()) => None,
+            ValueRef::Text(text) | ValueRef::Iso8601(text) => Some(Long::Text(text)),
+            ValueRef::Blob(bytes) => Some(self.blob(bytes, bytes_as_array)),
             _ => None,
         }
     }
 
     pub(super) fn write(self, out: &mut String, value: &Value, bytes_as_array: bool) {
-        match (self, value.as_ref()) {
-            (_, ValueRef::Null) => out.push_str("null"),
-            (Self::Boolean, ValueRef::Integer(integer)) => json::number(out, integer > 0),
-            (Self::Time, ValueRef::Integer(seconds)) => {
-                json::text(out, &timestamps::of_number(seconds))
+        if self == Self::Time
+            && let Some(time) = timestamps::of_value(value)
+        {
+            return json::text(out, &time);
+        }
+        match value.as_ref() {
+            ValueRef::Null => out.push_str("null"),
+            ValueRef::Integer(truth @ (0 | 1)) if self == Self::Boolean => {
+                json::number(out, truth == 1)
             }
-            (Self::Time, ValueRef::Text(text)) => json::text(out, &timestamps::of_text(text)),
-            (_, ValueRef::Integer(integer) | ValueRef::UnixTime(integer)) => {
-                json::number(out, integer)
+            ValueRef::Integer(integer) | ValueRef::UnixTime(integer) => json::number(out, integer),
+            ValueRef::Boolean(truth) => json::number(out, truth),
+            ValueRef::Float(float) if self != Self::Real && float.fract() == 0.0 => {
+                json::number(out, format_args!("{float:?}"));
             }
-            (_, ValueRef::Boolean(truth)) => json::number(out, truth),
-            (_, ValueRef::Float(float)) => json::float(out, float),
-            (_, ValueRef::Text(text) | ValueRef::Iso8601(text)) => json::text(out, text),
-            (Self::Text, ValueRef::Blob(bytes)) => json::text(out, &String::from_utf8_lossy(bytes)),
-            (_, ValueRef::Blob(bytes)) if bytes_as_array => {
-                out.push('[');
-                json::list(out, bytes, json::number);
-                out.push(']');
-            }
-            (_, ValueRef::Blob(bytes)) => json::base64(out, &STANDARD, bytes),
+            ValueRef::Float(float) => json::float(out, float),
+            ValueRef::Text(text) | ValueRef::Iso8601(text) => json::text(out, text),
+            ValueRef::Blob(bytes) => match self.blob(bytes, bytes_as_array) {
+                Long::Text(text) => json::text(out, text),
+                Long::Base64(alphabet, bytes) => json::base64(out, alphabet, bytes),
+                Long::Bytes(bytes) => {
+                    out.push('[');
+                    json::list(out, bytes, json::number);
+                    out.push(']');
+                }
+            },
         }
     }
 }
@@ -102,8 +134,10 @@ mod tests {
     fn by_declared_type() {
         let blob = || Value::Blob("hi".into());
         for (declared, value, expected) in [
-            ("boolean", Value::Integer(2), "true"),
-            ("boolean", Value::Integer(-1), "false"),
+            ("boolean", Value::Integer(1), "true"),
+            ("boolean", Value::Integer(0), "false"),
+            ("boolean", Value::Integer(-1), "-1"),
+            ("date", Value::Text("soon".into()), "\"soon\""),
             ("boolean", Value::Text("x".into()), "\"x\""),
             ("datetime", Value::Integer(0), "\"1970-01-01T00:00:00Z\""),
             (
@@ -115,7 +149,9 @@ mod tests {
             ("blob", blob(), "\"aGk=\""),
             ("integer", blob(), "\"aGk=\""),
             ("varchar(30)", blob(), "\"hi\""),
-            ("", blob(), "\"hi\""),
+            ("text", b"\xff".into(), "[255]"),
+            ("", blob(), "[104,105]"),
+            ("", Value::Float(1.0), "1.0"),
             ("integer", Value::Integer(i64::MIN), "-9223372036854775808"),
             ("real", Value::Float(1.0), "1"),
         ] {

@@ -242,13 +242,12 @@ async fn long_values_need_no_memory() {
     };
     node.on("UPDATE", returning);
     let _other = occupy(&account, 0);
-    let lossy = String::from_utf8_lossy(&blob);
     let answer = parsed(&client.post("/db/execute?pretty", r#"["UPDATE"]"#).await);
-    assert!(answer["results"][0]["values"] == json!([[text, STANDARD.encode(&blob), lossy]]));
+    assert!(answer["results"][0]["values"] == json!([[text, STANDARD.encode(&blob), blob]]));
     let answer = client
         .post("/db/execute?associative&blob_array", r#"["UPDATE"]"#)
         .await;
-    assert!(parsed(&answer)["results"][0]["rows"] == json!([{"a": text, "b": blob, "c": lossy}]));
+    assert!(parsed(&answer)["results"][0]["rows"] == json!([{"a": text, "b": blob, "c": blob}]));
     let answer = parsed(
         &client
             .post("/v1/execute", &execute("UPDATE").to_string())
