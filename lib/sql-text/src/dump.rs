@@ -21,6 +21,17 @@ pub const BEGIN: &str = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n";
 /// The last line of a complete dump.
 pub const COMMIT: &str = "COMMIT;\n";
 
+/// The settings that an application stores in the header of its database. A dump of the whole database has them.
+pub const HEADER_PRAGMAS: [&str; 2] = ["user_version", "application_id"];
+
+/// Returns the statement that restores one of the [`HEADER_PRAGMAS`], or nothing for its default.
+pub fn header_pragma(name: &str, value: i64) -> String {
+    match value {
+        0 => String::new(),
+        _ => format!("PRAGMA {name}={value};\n"),
+    }
+}
+
 /// The prefix of the engine's own tables, whose content is also in tables that SQLite knows.
 const ENGINE_PREFIX: &str = "__turso_internal_";
 /// The maximum size of the text and blobs in one statement. `/db/load` holds each statement in memory and limits its
@@ -346,7 +357,7 @@ mod tests {
             (Cell::Text(b"it's\n"), "'it''s\n'"),
             (Cell::Text(b"a\r\nb"), "replace('a\\r\nb','\\r',char(13))"),
             (Cell::Text(b"\\r\r"), "replace('\\r\\r_','\\r_',char(13))"),
-            (Cell::Text(b"1\0"), "CAST(X'3100' AS TEXT)"),
+            (Cell::Text(b"1\0"), "replace('1\\0','\\0',char(0))"),
             (Cell::Text(b"\xff"), "CAST(X'FF' AS TEXT)"),
             (Cell::Blob(b"1\0"), "X'3100'"),
         ] {

@@ -43,21 +43,22 @@ pub fn text(value: &str) -> String {
 /// not always do so.
 ///
 /// sqlite3 treats a NUL as the end of the line and loses the closing quote, so that the following lines would be read
-/// as SQL. It also drops a carriage return at the end of a line; carriage returns are therefore written as a
+/// as SQL. It also drops a carriage return at the end of a line. Both characters are therefore written as a
 /// placeholder that the expression replaces.
 pub fn text_in_script(value: &str) -> String {
-    if value.contains('\0') {
-        return format!("CAST({} AS TEXT)", blob(value.as_bytes()));
-    }
-    if !value.contains('\r') {
+    let mut escapes = [('\0', "\\0"), ('\r', "\\r")].into_iter();
+    let Some((special, escape)) = escapes.find(|(it, _)| value.contains(*it)) else {
         return text(value);
-    }
-    let mut stand_in = "\\r".to_owned();
+    };
+    let mut stand_in = escape.to_owned();
     while value.contains(&stand_in) {
         stand_in.push('_');
     }
-    let masked = text(&value.replace('\r', &stand_in));
-    format!("replace({masked},'{stand_in}',char(13))")
+    let masked = text_in_script(&value.replace(special, &stand_in));
+    format!(
+        "replace({masked},'{stand_in}',char({}))",
+        u32::from(special)
+    )
 }
 
 /// Returns a name as a double-quoted identifier: `"order"`.

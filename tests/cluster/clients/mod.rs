@@ -11,3 +11,4 @@ mod rebuilds;
 mod stale_reads;
 mod statements;
 mod transactions;
+mod values;

@@ -20,12 +20,12 @@ pub async fn exchange(address: &str, request: &str, body: &str) -> (String, Stri
     (head, body.to_owned())
 }
 
-/// Runs a statement with one text argument in a new Hrana WebSocket. Returns the response, which must be short.
+/// Runs a statement with its arguments in a new Hrana WebSocket. Returns the response, which must be short.
 pub async fn execute_over_websocket(
     address: &str,
     database: &str,
     sql: &str,
-    argument: &str,
+    args: serde_json::Value,
 ) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let head = format!(
@@ -38,8 +38,7 @@ pub async fn execute_over_websocket(
         response.push(stream.read_u8().await.unwrap());
     }
     let request = |it| json!({"type": "request", "request_id": 1, "request": it});
-    let statement =
-        json!({"sql": sql, "args": [{"type": "text", "value": argument}], "want_rows": true});
+    let statement = json!({"sql": sql, "args": args, "want_rows": true});
     for message in [
         json!({"type": "hello"}),
         request(json!({"type": "open_stream", "stream_id": 1})),

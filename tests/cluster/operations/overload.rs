@@ -47,8 +47,13 @@ async fn answers_a_burst(limit: &str, options: &[&str]) {
         let address = node.address.clone();
         clients.spawn(async move {
             if sql.contains('?') {
-                let response =
-                    execute_over_websocket(&address, "app", sql, &"x".repeat(1_500_000)).await;
+                let response = execute_over_websocket(
+                    &address,
+                    "app",
+                    sql,
+                    serde_json::json!([{"type": "text", "value": "x".repeat(1_500_000)}]),
+                )
+                .await;
                 return assert!(response.contains("response_ok"), "{response}");
             }
             if nth % 2 == 0 {

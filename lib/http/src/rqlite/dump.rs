@@ -48,6 +48,13 @@ pub(super) async fn write(
         }
         out.flush_if_full().await?;
     }
+    for name in dump::HEADER_PRAGMAS.iter().filter(|_| tables.is_none()) {
+        let mut setting = Collected::new(out);
+        run(session, &format!("PRAGMA {name}"), &mut setting).await?;
+        if let [Value::Integer(value)] = setting.values[..] {
+            out.push(&dump::header_pragma(name, value));
+        }
+    }
     out.push(dump::COMMIT);
     control(session, "ROLLBACK").await?;
     Ok(!schema_rows.values.is_empty())

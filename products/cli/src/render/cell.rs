@@ -26,7 +26,7 @@ pub fn sql(value: &Value) -> String {
     match value {
         Value::Null => "NULL".to_owned(),
         Value::Float(number) => literal::real(*number),
-        Value::Text(text) | Value::Iso8601(text) => literal::text(text),
+        Value::Text(text) | Value::Iso8601(text) => literal::text_in_script(text),
         other => text(other, "").into_owned(),
     }
 }

@@ -32,7 +32,7 @@ pub enum Mode {
     Column,
     /// Comma-separated values, quoted where needed (RFC 4180, lines end with a newline).
     Csv,
-    /// Array of objects, one row per line. Blobs are hexadecimal strings.
+    /// Array of objects, one row per line. A blob is an object with its Base64 encoding.
     Json,
     /// One `column = value` per line, with an empty line between rows.
     Line,
@@ -129,9 +129,7 @@ pub(crate) enum Variant {
     Sqlite3Csv,
     /// CSV with CRLF, in which no text starts like a formula.
     Spreadsheet,
-    /// JSON in which blobs are [distinct](type_markers) from strings.
-    TypedJson,
-    /// The objects of [`TypedJson`](Self::TypedJson), without the enclosing array.
+    /// JSON objects without the enclosing array.
     JsonLines,
 }
 
@@ -308,7 +306,7 @@ mod tests {
             ),
             (
                 Mode::Json,
-                "[{\"id\":1,\"name\":\"Ann, \\\"A\\\"\",\"x\":null},\n{\"id\":20,\"name\":\"größe 漢\",\"x\":\"01FF\"}]\n",
+                "[{\"id\":1,\"name\":\"Ann, \\\"A\\\"\",\"x\":null},\n{\"id\":20,\"name\":\"größe 漢\",\"x\":{\"$base64\":true,\"encoded\":\"Af8=\"}}]\n",
             ),
             (
                 Mode::Line,

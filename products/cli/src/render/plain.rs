@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use ferrolite_wire::Value;
 
 use super::{Details, Format, Mode, Variant, cell, formula, type_markers};
+use crate::shell::import::spells_other_type;
 use crate::sql::literal;
 
 /// Writes one result without looking ahead.
@@ -119,6 +120,12 @@ impl Plain {
     fn csv<'v>(&'v self, value: &'v Value) -> Cow<'v, str> {
         match value {
             Value::Null if self.format.null_value.is_empty() => "".into(),
+            // Needless quotes tell an import that the value is a string.
+            Value::Text(text) | Value::Iso8601(text)
+                if self.variant != Variant::Spreadsheet && spells_other_type(text) =>
+            {
+                format!("\"{text}\"").into()
+            }
             Value::Text(text) | Value::Iso8601(text) => self.csv_text(text),
             // `-Inf` is not a number in a spreadsheet.
             Value::Float(f64::NEG_INFINITY) => self.csv_text("-Inf"),
@@ -138,10 +145,12 @@ impl Plain {
             Variant::Sqlite3Csv => text.bytes().any(|it| !it.is_ascii_graphic() || it == b'\''),
             // A spreadsheet may split fields at any of these.
             Variant::Spreadsheet => text.contains([',', ';', '\t']),
-            Variant::Standard | Variant::TypedJson | Variant::JsonLines => false,
+            Variant::Standard | Variant::JsonLines => false,
         };
         let is_plain = !text.is_empty() && !has_special
-            && !text.contains(['"', '\n', '\r'])
+            && !text.contains(['"', '\n', '\r', '\0'])
+            // The header row of a single column does not reveal the separator.
+            && !(self.columns.len() == 1 && text.contains([',', ';', '\t', '|']))
             // Many programs trim spaces around unquoted values.
             && text.trim() == text
             && (self.separator.is_empty() || !text.contains(&self.separator));
@@ -212,14 +221,7 @@ impl Plain {
                 Value::Text(text) | Value::Iso8601(text) => {
                     write!(out, "{}", self.json_text(text)?)
                 }
-                Value::Blob(bytes) if self.variant != Variant::Standard => {
-                    out.write_all(type_markers::blob_to_json(bytes).as_bytes())
-                }
-                Value::Blob(bytes) => {
-                    let mut digits = String::new();
-                    literal::push_hex(&mut digits, bytes);
-                    write!(out, "\"{digits}\"")
-                }
+                Value::Blob(bytes) => out.write_all(type_markers::blob_to_json(bytes).as_bytes()),
             }?;
         }
         out.write_all(if in_array { b"}" } else { b"}\n" })

@@ -19,8 +19,8 @@ pub(crate) fn blob_from_json(json: &str) -> Option<Vec<u8>> {
 
 // Number formats of xlsx cells. The empty literals are invisible, and distinguish these formats from those that people choose.
 
-/// Marks an empty cell as an empty string.
-pub(crate) const EMPTY_STRING_FORMAT: &str = r#"@"""#;
+/// Marks an empty cell as an empty string, and a string such as `N/A` as a value.
+pub(crate) const STRING_FORMAT: &str = r#"@"""#;
 /// Marks an empty cell as NULL, to preserve a row without values.
 pub(crate) const NULL_FORMAT: &str = r#"General"""#;
 /// Marks a string as the spelling of a long integer, an infinity or a blob.

@@ -3,7 +3,7 @@
 //! [`crate::sql::dump`] generates the text. All queries run in one transaction, so the dump is a consistent snapshot.
 //! An aborted dump ends in ROLLBACK, so that a partial dump cannot be loaded unnoticed.
 //!
-//! Values and their types are preserved, which needs two workarounds. First, the protocol converts columns declared
+//! Values and their types are preserved, which needs two workarounds for dqlite and older releases. First, the protocol converts columns declared
 //! BOOLEAN or DATETIME to its own types, so each column is selected as an expression, which has no declared type.
 //! Second, the protocol ends a string at its first NUL, so such strings are selected as blobs, and the storage classes
 //! are selected with the row to restore their type. The storage classes also identify strings that are not valid UTF-8,
@@ -16,7 +16,10 @@ use super::catalog::texts_in;
 use super::output::Output;
 use super::reconnect::ReconnectingSession;
 use crate::error::{Error, Result};
-use crate::sql::dump::{BEGIN, COMMIT, Cell, Entry, Inserts, Step, plan, rowid_columns, select};
+use crate::sql::dump::{
+    BEGIN, COMMIT, Cell, Entry, HEADER_PRAGMAS, Inserts, Step, header_pragma, plan, rowid_columns,
+    select,
+};
 use crate::sql::literal;
 
 /// Dumps the whole database, or the tables that match the LIKE pattern `table` and their associated objects.
@@ -75,7 +78,7 @@ async fn dump_scope(
     }
     let print = &mut |text: &str| output.print(text);
     if scope == DumpScope::All {
-        write_script(&mut transaction, &entries, "", print).await?;
+        write_script(&mut transaction, &entries, table.is_none(), print).await?;
     } else {
         let rowids = rowid_columns(&entries);
         for entry in entries.iter().filter(|entry| entry.is_user_table()) {
@@ -104,11 +107,11 @@ pub(crate) async fn read_entries(
     Ok(select(entries.collect()))
 }
 
-/// Writes a dump of these objects. `epilogue` precedes its COMMIT.
+/// Writes a dump of these objects. That of the whole database also has the settings in its header.
 pub(crate) async fn write_script(
     transaction: &mut Transaction<'_>,
     entries: &[Entry],
-    epilogue: &str,
+    is_whole: bool,
     print: &mut impl FnMut(&str) -> Result<()>,
 ) -> Result<()> {
     print(BEGIN)?;
@@ -125,7 +128,15 @@ pub(crate) async fn write_script(
             return written;
         }
     }
-    print(epilogue)?;
+    for name in HEADER_PRAGMAS.iter().filter(|_| is_whole) {
+        let value = transaction
+            .query_optional(&format!("PRAGMA {name}"), ())
+            .await;
+        print(&header_pragma(
+            name,
+            value.map_err(Error::Statement)?.unwrap_or(0),
+        ))?;
+    }
     print(COMMIT)
 }
 

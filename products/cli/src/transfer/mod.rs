@@ -15,9 +15,6 @@ use std::time::Duration;
 use crate::progress::bytes;
 use crate::render::cell::escape_controls;
 
-/// The settings that an application stores in the header of its database.
-const HEADER_PRAGMAS: [&str; 2] = ["user_version", "application_id"];
-
 /// Prints a warning, which may quote names from a database.
 pub(crate) fn warn(warning: &str) {
     anstream::eprintln!("warning: {}", escape_controls(warning.into(), false));

@@ -77,6 +77,7 @@ impl ColumnStats {
             }
             FieldType::String => {
                 self.strings += 1;
+                self.non_booleans.add(text, line);
                 self.add_text(text, line);
             }
             FieldType::Number => {
@@ -405,7 +406,7 @@ impl ColumnStats {
     pub(super) fn note_boolean(&self, name: &str) -> Option<String> {
         match self.non_booleans.any() {
             Some(text) => Some(format!(
-                "{name} is boolean, but {text} is stored as text; write true or false"
+                "{name} is boolean, but {text} is stored as text; write true or false, without quotes"
             )),
             None => self.note_missing(name, "boolean"),
         }

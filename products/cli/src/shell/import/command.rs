@@ -36,7 +36,7 @@ pub struct TableArgs {
     /// Store NULL for fields equal to TEXT, instead of unquoted empty ones; may be repeated
     #[arg(long, value_name = "TEXT", allow_negative_numbers = true, help_heading = HEADING)]
     null: Vec<String>,
-    /// Keep spaces around unquoted values
+    /// Keep spaces around unquoted values, even if the header row has them too
     #[arg(long, help_heading = HEADING)]
     keep_blanks: bool,
     /// Treat quotes as ordinary characters

@@ -5,7 +5,7 @@
 pub struct Record {
     /// The one-based line on which the record begins.
     pub line: u64,
-    /// Whether whitespace was trimmed.
+    /// Whether a value has whitespace around it, outside any quotes. That may have been trimmed.
     pub trimmed: bool,
     pub(super) text: Vec<u8>,
     pub(super) fields: Vec<Field>,
@@ -92,20 +92,22 @@ impl Record {
         self.fields.drain(..margin);
     }
 
-    pub(super) fn retype_strings(&mut self, type_of: fn(&str) -> FieldType) {
-        for field in &mut self.fields {
-            let text = field.of(&self.text);
-            if let (FieldType::String, Ok(text)) = (field.field_type, std::str::from_utf8(text)) {
-                field.field_type = type_of(text);
+    /// Changes the type of the fields whose text is selected.
+    pub(super) fn retype(&mut self, from: FieldType, to: FieldType, is_selected: fn(&str) -> bool) {
+        for field in self.fields.iter_mut().filter(|it| it.field_type == from) {
+            if std::str::from_utf8(field.of(&self.text)).is_ok_and(is_selected) {
+                field.field_type = to;
             }
         }
     }
 
-    /// Returns the text for [`typed`](Self::typed), or `None` if a field has invalid UTF-8 or a NUL character.
+    /// Returns the text for [`typed`](Self::typed), or `None` if a field has invalid UTF-8, or a NUL character outside
+    /// quotes, which indicates another encoding or a damaged file.
     pub(super) fn validate(&self) -> Option<&str> {
-        std::str::from_utf8(&self.text)
-            .ok()
-            .filter(|_| !self.text.contains(&0))
+        let has_nul =
+            |it: &Field| it.field_type == FieldType::Plain && it.of(&self.text).contains(&0);
+        let is_damaged = self.text.contains(&0) && self.fields.iter().any(has_nul);
+        std::str::from_utf8(&self.text).ok().filter(|_| !is_damaged)
     }
 
     /// Returns the fields with their types.
@@ -144,6 +146,14 @@ impl Record {
         self.fields
             .iter()
             .any(|field| field.field_type == FieldType::Plain && has_quote(field))
+    }
+
+    /// Whether all fields are unquoted whitespace.
+    pub(super) fn is_spaces(&self) -> bool {
+        let mut fields = self.fields.iter();
+        fields.all(|it| {
+            it.field_type == FieldType::Plain && it.of(&self.text).trim_ascii().is_empty()
+        })
     }
 
     /// Whether all fields are empty. A quoted empty string counts as a value.

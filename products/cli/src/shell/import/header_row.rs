@@ -53,6 +53,28 @@ impl HeaderRow {
             notes,
         }
     }
+
+    /// Compares the header row with the rows below it.
+    pub(super) fn style(&self, sample: &[SampleRecord]) -> Style {
+        let (above, rows) =
+            sample.split_at(sample.partition_point(|it| it.position < self.first_line));
+        let header = above
+            .last()
+            .filter(|it| it.next_position == self.first_line);
+        header.map_or_else(Style::default, |header| Style {
+            is_padded: header.is_padded,
+            quotes_strings: !header.has_quoted_word && rows.iter().any(|it| it.has_unquoted_value),
+        })
+    }
+}
+
+/// What the header row reveals about the program that wrote a CSV file.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Style {
+    /// The names have spaces around them, so those around values are padding too.
+    pub is_padded: bool,
+    /// Neither names nor values are quoted as a rule, so a quoted number is a string.
+    pub quotes_strings: bool,
 }
 
 /// A record of the sample.
@@ -64,6 +86,9 @@ pub struct SampleRecord {
     width: usize,
     fields: Vec<String>,
     starts_with_quote: bool,
+    is_padded: bool,
+    has_unquoted_value: bool,
+    has_quoted_word: bool,
     /// The number and content of the first field that cannot be a name.
     odd: Option<(usize, Vec<u8>)>,
 }
@@ -74,7 +99,22 @@ impl SampleRecord {
         let odd =
             numbered.find(|(_, field)| field.contains(&0) || std::str::from_utf8(field).is_err());
         let text = |field: &[u8]| String::from_utf8_lossy(field).trim().to_owned();
+        let of_type = |wanted| {
+            let fields = record
+                .fields
+                .iter()
+                .filter(move |it| it.field_type == wanted);
+            fields.map(|it| it.of(&record.text))
+        };
+        let is_word = |field: &[u8]| {
+            field
+                .iter()
+                .all(|it| it.is_ascii_alphanumeric() || *it == b'_')
+        };
         Self {
+            is_padded: record.trimmed,
+            has_unquoted_value: of_type(FieldType::Plain).any(|it| !it.is_empty()),
+            has_quoted_word: of_type(FieldType::Quoted).any(is_word),
             line: record.line,
             position,
             next_position,
@@ -286,7 +326,8 @@ pub fn new_head(
             head.position - 1
         );
         let columns = given_head(rest, &[], &[], &options.table, source)?.columns;
-        return Ok(HeaderRow::new(columns, head.position, vec![note]));
+        let first_line = if above.is_empty() { 1 } else { head.position };
+        return Ok(HeaderRow::new(columns, first_line, vec![note]));
     }
     if !above.is_empty() {
         notes.push(format!(
@@ -513,7 +554,7 @@ pub fn existing_head(
     let in_order: Vec<String> = existing.iter().map(|column| column.name.clone()).collect();
     let by_order = HeaderRow {
         columns: in_order.clone(),
-        first_line: sample.first().map_or(1, |first| first.position),
+        first_line: 1,
         unnamed: sample.first().map(|first| first.line),
         notes: Vec::new(),
     };
@@ -534,7 +575,9 @@ pub fn existing_head(
         };
         // A table that was created from such a file has generated names.
         let find_generated = || {
-            let is_first = by_order.first_line == record.position;
+            let is_first = sample
+                .first()
+                .is_some_and(|it| it.position == record.position);
             let mut names =
                 Vec::from_iter((is_first && has_row_names(sample)).then(|| ROW_NAME.to_owned()));
             names.extend_from_slice(record.used());

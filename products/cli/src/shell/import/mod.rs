@@ -51,6 +51,7 @@ use plan::Plan;
 use schema::{Column, EmptyTable};
 use source::Source;
 use staging::{Destination, Staging};
+pub(crate) use types::{is_missing_marker, spells_other_type};
 
 /// The size up to which a file is loaded in one transaction. That blocks other writers, but leaves nothing behind even
 /// if the client is killed.

@@ -25,10 +25,11 @@ The separator, the encoding and title lines above the header row are detected. O
   --encoding NAME  for example utf-16le, windows-1252, iso-8859-2, shift_jis, gbk
   --decimal C      decimal separator: a comma or a point
   --null TEXT      store NULL for fields equal to TEXT, instead of unquoted empty ones; repeatable
-  --keep-blanks    keep spaces around unquoted values
+  --trim           remove spaces around unquoted values; the default if the header row has them too
+  --keep-blanks    keep those spaces even then
   --no-quotes      treat quotes as ordinary characters
   --escapes        decode backslash escapes, as PostgreSQL and MySQL write; implies --no-quotes
-  --keep-empty-rows  import CSV rows without values as rows of NULLs
+  --skip-empty-rows  skip CSV rows without values, instead of importing rows of NULLs
   --no-atomic      commit in batches; a failed import keeps the committed rows";
 
 const USAGE: &str = "usage: .import [OPTIONS] FILE TABLE; .help import lists the options";
@@ -50,7 +51,7 @@ pub struct ImportOptions {
     pub decimal: Option<u8>,
     /// The string that represents NULL, if any.
     pub null_text: Option<String>,
-    /// Whether whitespace around values is kept.
+    /// Whether whitespace around values is kept even if the header row has it too.
     pub keep_blanks: bool,
     /// Whether quotes are ordinary characters.
     pub no_quotes: bool,
@@ -77,8 +78,13 @@ pub(crate) struct ExtraOptions {
     /// Decode backslash escapes, as PostgreSQL and MySQL write them; implies --no-quotes
     #[arg(long, help_heading = HEADING)]
     pub(super) escapes: bool,
-    /// Import CSV rows without values as rows of NULLs
+    /// Remove spaces around unquoted values; the default if the header row has them too
     #[arg(long, help_heading = HEADING)]
+    pub(super) trim: bool,
+    /// Skip CSV rows without values, instead of importing rows of NULLs
+    #[arg(long, help_heading = HEADING)]
+    pub(super) skip_empty_rows: bool,
+    #[arg(long, hide = true, overrides_with = "skip_empty_rows")]
     pub(super) keep_empty_rows: bool,
     /// Commit in batches; a failed import keeps the committed rows
     #[arg(long, help_heading = HEADING)]
@@ -139,7 +145,9 @@ pub(super) fn parse_all(arguments: &[String]) -> Result<(ImportOptions, ExtraOpt
             Some("types" | "type") => extra.types.push(value()?.parse()?),
             Some("sheet") => extra.sheet = Some(value()?.clone()),
             Some("array") => extra.array = Some(value()?.clone()),
-            Some("keep-empty-rows") => extra.keep_empty_rows = true,
+            Some("trim") => extra.trim = true,
+            Some("skip-empty-rows") => extra.skip_empty_rows = true,
+            Some("keep-empty-rows") => extra.skip_empty_rows = false,
             Some("escapes") => extra.escapes = true,
             Some("no-atomic") => extra.no_atomic = true,
             Some("replace" | "force") => extra.replace = true,

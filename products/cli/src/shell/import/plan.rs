@@ -13,7 +13,7 @@ use ferrolite_wire::Value;
 use self::conversions::{check_types_apply, existing_conversion, new_conversion, requested_types};
 use super::columns::ColumnStats;
 use super::comments::Comments;
-use super::header_row::{self, ExistingColumn, HeaderRow, SampleRecord};
+use super::header_row::{self, ExistingColumn, HeaderRow, SampleRecord, Style};
 use super::options::{ExtraOptions, ImportOptions};
 use super::reader::{Reader, SAMPLE_BYTES, Syntax};
 use super::records::Records;
@@ -49,6 +49,8 @@ pub struct Plan {
     first_position: u64,
     pub(super) null_texts: Vec<String>,
     pub(super) keep_empty_rows: bool,
+    /// Whether a quoted number, boolean or marker of a missing value is a string.
+    pub(super) quotes_strings: bool,
     /// Whether backslash escapes are decoded.
     pub(super) escapes: bool,
     /// Whether a quoted marker for NULL in a text column is a value, because the file writes NULL without quotes.
@@ -138,7 +140,6 @@ impl Plan {
         is_awaited: &dyn Fn() -> bool,
     ) -> Result<Self> {
         let (mut plan, unnamed) = Self::detect(source, options, extra, existing)?;
-        plan.keep_empty_rows |= extra.keep_empty_rows;
         plan.escapes = extra.escapes;
         let mut survey = Survey::of(&plan, source, is_awaited)?;
         plan.quotes_null_text = survey.has_unquoted_null;
@@ -268,7 +269,7 @@ impl Plan {
             ));
         }
         let table = start.get(comments.bytes..).unwrap_or_default();
-        let syntax = Syntax::detect(source, table, start.len(), options, width, &mut notes)?;
+        let mut syntax = Syntax::detect(source, table, start.len(), options, width, &mut notes)?;
         // Excel and PowerShell may write a line of metadata first.
         let has_preamble = separator::said(&start).is_some() || start.starts_with(b"#TYPE ");
         let skipped = (options.skip_lines).unwrap_or(comments.lines.max(has_preamble.into()));
@@ -286,7 +287,7 @@ impl Plan {
                 header_row::sample_rows(Reader::new(source, &syntax, first_position)?)?
             }
         };
-        let (mut columns, mut unnamed) = (Vec::new(), None);
+        let (mut columns, mut unnamed, mut style) = (Vec::new(), None, Style::default());
         if let Some(sample) = sample {
             let head = match existing {
                 _ if extra.no_header || !extra.columns.is_empty() => {
@@ -305,6 +306,7 @@ impl Plan {
                 _ => existing_head(&sample, options, source, existing)?,
             };
             first_position = first_position.max(head.first_line);
+            style = head.style(&sample);
             notes.extend(head.notes);
             (columns, unnamed) = (
                 head.columns,
@@ -316,13 +318,17 @@ impl Plan {
                 source.name
             )));
         }
+        if let Syntax::Delimited(format) = &mut syntax {
+            format.keep_blanks |= !style.is_padded && !extra.trim;
+        }
         let plan = Self {
             create: None,
             columns,
             rows: 0,
             short_rows: 0,
             notes,
-            keep_empty_rows: matches!(syntax, Syntax::Json(_)),
+            keep_empty_rows: !extra.skip_empty_rows || matches!(syntax, Syntax::Json(_)),
+            quotes_strings: style.quotes_strings,
             syntax,
             first_position,
             null_texts: options

@@ -2,11 +2,13 @@
 
 use std::io::BufRead;
 
+use super::fields::FieldType;
 use super::json::{JsonRecords, Key, Layout};
 use super::options::ImportOptions;
 use super::records::{Format, Record, Records};
+use super::separator;
 use super::source::{Content, Source};
-use super::{separator, workbook};
+use super::types::is_missing_marker;
 use crate::error::Result;
 
 /// The size of the sample in which the separator and the header are detected.
@@ -107,10 +109,17 @@ impl<'s> Reader<'s> {
         };
         while records.read(record)? {
             self.position += 1;
-            if let Content::Sheet { margin, width } = self.source.content {
+            if let Content::Sheet {
+                margin,
+                width,
+                marks_strings,
+            } = self.source.content
+            {
                 self.position = record.line + 1;
                 record.crop(margin, width);
-                record.retype_strings(workbook::string_type);
+                if !marks_strings {
+                    record.retype(FieldType::String, FieldType::Quoted, is_missing_marker);
+                }
             }
             if self.position > self.first_position {
                 return Ok(true);

@@ -2,7 +2,7 @@
 //!
 //! It follows RFC 4180 as spreadsheets write it, and is strict where data could be lost: an unclosed quote, or text
 //! after a closing quote, is an error with a line number and does not consume the rest of the file. Unquoted whitespace
-//! around a field is trimmed.
+//! around a field can be trimmed.
 
 use std::io::BufRead;
 
@@ -147,6 +147,7 @@ impl<R: BufRead> Records<R> {
                 state = match (state, byte) {
                     (State::Start, b'"') if self.format.quotes => {
                         // Discard whitespace before the quote.
+                        record.trimmed |= record.text.len() > start;
                         record.text.truncate(start);
                         opened = self.line;
                         State::Quoted
@@ -266,11 +267,11 @@ fn end_field(record: &mut Record, format: Format, start: usize, state: State) {
         FieldType::Plain
     };
     let mut field = Field::new(start, end, field_type);
+    let text = field.of(&record.text);
+    let kept = text.trim_ascii();
+    record.trimmed |= !quoted && kept.len() < text.len() && !kept.is_empty();
     if !quoted && !format.keep_blanks {
-        let text = field.of(&record.text);
-        let kept = text.trim_ascii();
         let before = text.len().saturating_sub(text.trim_ascii_start().len());
-        record.trimmed |= kept.len() < text.len() && !kept.is_empty();
         field.start = start.saturating_add(before);
         field.end = field.start.saturating_add(kept.len());
     }

@@ -7,7 +7,7 @@ use super::reader::Reader;
 use super::separator;
 use super::source::Source;
 use super::tsv;
-use super::types::{Cell, ColumnType};
+use super::types::{Cell, ColumnType, spells_other_type};
 use crate::error::{Error, Result};
 use crate::render::cell;
 use crate::shell::runner::counted;
@@ -18,7 +18,7 @@ pub struct Rows<'p> {
     source: &'p Source,
     reader: Reader<'p>,
     record: Record,
-    /// The first skipped line that may be a row of NULLs.
+    /// The first line that is a row of NULLs in CSV.
     pub(super) first_empty_row: Option<u64>,
     /// The line of a skipped row count.
     pub(super) footer: Option<u64>,
@@ -74,7 +74,7 @@ impl<'p> Rows<'p> {
                 Binding::Omitted => continue,
             }
             let is_string = plan.quotes_null_text
-                && field_type == FieldType::Quoted
+                && matches!(field_type, FieldType::Quoted | FieldType::String)
                 && matches!(conversion.column_type, ColumnType::Text | ColumnType::Any);
             if plan.null_texts.iter().any(|it| it == text) && !is_string {
                 field_type = FieldType::Null;
@@ -123,15 +123,25 @@ impl<'p> Rows<'p> {
             if self.plan.escapes {
                 tsv::unescape(&mut self.record, &self.source.name)?;
             }
-            if !self.record.is_blank() || self.keys().is_some() {
+            let is_spaces =
+                self.record.count() == 1 && columns.len() > 1 && self.record.is_spaces();
+            if !(self.record.is_blank() || is_spaces) || self.keys().is_some() {
                 break;
             }
-            if self.record.count() >= columns.len() {
-                if self.plan.keep_empty_rows {
-                    break;
+            // An empty line is a row only in a table of one column.
+            if self.record.count() >= columns.len()
+                && self.plan.keep_empty_rows
+                && self.footer.is_none()
+            {
+                if self.plan.syntax.separator().is_some() {
+                    self.first_empty_row.get_or_insert(self.record.line);
                 }
-                self.first_empty_row.get_or_insert(self.record.line);
+                break;
             }
+        }
+        if self.plan.quotes_strings {
+            self.record
+                .retype(FieldType::Quoted, FieldType::String, spells_other_type);
         }
         let record = &self.record;
         // The keys of JSON objects are unknown until the first pass ends.

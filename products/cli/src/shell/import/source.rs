@@ -35,7 +35,11 @@ pub(super) enum Content {
     /// JSON or JSON Lines, with the value of `--array`.
     Json { array: Option<String> },
     /// A [sheet](workbook::Sheet).
-    Sheet { margin: usize, width: usize },
+    Sheet {
+        margin: usize,
+        width: usize,
+        marks_strings: bool,
+    },
 }
 
 /// Returns the path of the file to import, and rejects sqlite3's syntax for running a command.
@@ -127,6 +131,7 @@ impl Source {
             content: Content::Sheet {
                 margin: sheet.margin,
                 width: sheet.width,
+                marks_strings: sheet.marks_strings,
             },
             notes: sheet.notes,
             contents: sheet.rows,
@@ -171,9 +176,9 @@ impl Source {
                 format!("{place}: the value contains a NUL character"),
                 match self.content {
                     Content::Delimited { .. } => {
-                        "remove NUL characters with: tr -d '\\000' < FILE > NEWFILE"
+                        "if it belongs to a value, quote that value; otherwise remove NUL characters with: tr -d '\\000' < FILE > NEWFILE"
                     }
-                    _ => "remove it; the client protocol cannot transmit it in text",
+                    _ => "remove it from the column's name",
                 },
             ),
             (Err(_), readings @ [_, ..]) if self.encoding == Encoding::Utf8 => {

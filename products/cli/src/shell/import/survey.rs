@@ -4,7 +4,7 @@ use super::columns::ColumnStats;
 use super::fields::FieldType;
 use super::json::Key;
 use super::plan::Plan;
-use super::reader::SAMPLE_BYTES;
+use super::reader::{SAMPLE_BYTES, Syntax};
 use super::source::Source;
 use super::tsv::Ambiguities;
 use crate::error::{Error, Result};
@@ -97,14 +97,15 @@ impl Survey {
                 counted(fields as u64, "field")
             ));
         }
-        if let Some(line) = first_trimmed {
-            notes.push(format!(
-                "spaces around values are trimmed, first in line {line}; use --keep-blanks to keep them"
-            ));
+        if let (Some(line), Syntax::Delimited(format)) = (first_trimmed, &plan.syntax) {
+            notes.push(match format.keep_blanks {
+                true => format!("spaces around values are kept, first in line {line}; use --trim to remove them"),
+                false => format!("spaces around values are trimmed, first in line {line}; use --keep-blanks to keep them"),
+            });
         }
         if let Some(line) = rows.first_empty_row {
             notes.push(format!(
-                "rows without values are skipped, first in line {line}; use --keep-empty-rows to keep them"
+                "rows without values are imported, first in line {line}; use --skip-empty-rows to skip them"
             ));
         }
         let sums = survey

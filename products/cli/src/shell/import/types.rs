@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use super::fields::FieldType;
-use super::numbers::{self, Number};
+use super::numbers::{self, Class, Number};
 
 /// The kind of values that a column stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,6 +161,7 @@ impl Conversion {
             (_, FieldType::Blob) => blob_digits(text).map(Cell::Hex),
             (ColumnType::Text, _) => return Some(Cell::Text(text)),
             (_, FieldType::Boolean) => boolean(text),
+            (ColumnType::Boolean | ColumnType::Blob, FieldType::String) if !self.is_new => None,
             (ColumnType::Boolean, _) if boolean(text).is_some() || self.is_new => boolean(text),
             (_, FieldType::Number) => self.number(text),
             (ColumnType::Any, _) => return Some(Cell::Text(text)),
@@ -211,11 +212,20 @@ pub(super) fn boolean(text: &str) -> Option<Cell<&'static str>> {
 }
 
 /// Whether R, pandas, a database or a spreadsheet writes this string for a missing value.
-pub(super) fn is_missing_marker(text: &str) -> bool {
+pub(crate) fn is_missing_marker(text: &str) -> bool {
     matches!(
         text,
         "NA" | "N/A" | "n/a" | "#N/A" | "<NA>" | "NaN" | "nan" | "NULL" | "null" | "None" | "\\N"
     )
+}
+
+/// Whether an unquoted field with this text could become a number, a boolean or NULL in a new column.
+pub(crate) fn spells_other_type(text: &str) -> bool {
+    Number::parse(text).is_some_and(|it| !matches!(it.class, Class::LeadingZero | Class::Imprecise))
+        || ["true", "false"]
+            .iter()
+            .any(|it| text.eq_ignore_ascii_case(it))
+        || is_missing_marker(text)
 }
 
 pub(super) fn from_hex(digits: &str) -> Vec<u8> {

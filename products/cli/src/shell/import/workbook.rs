@@ -11,12 +11,11 @@ use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
-use super::fields::FieldType;
 use super::records::MAX_COLUMNS;
-use super::types;
 use crate::error::{Error, Result};
 use crate::input::{Contents, check_expansion, temporary_file_error};
 use crate::progress;
+use crate::render::type_markers::STRING_FORMAT;
 
 /// The number of rows that a sheet can have.
 const MAX_ROWS: u32 = 1 << 20;
@@ -35,6 +34,8 @@ pub(super) struct Sheet {
     pub margin: usize,
     /// The number of columns of the table.
     pub width: usize,
+    /// Whether an export has written the workbook, so that no string stands for a missing number.
+    pub marks_strings: bool,
     pub notes: Vec<String>,
 }
 
@@ -187,10 +188,13 @@ impl Workbook<'_> {
         if has_placeholders && self.has_formulas {
             notes.extend(self.note_uncalculated(name)?);
         }
-        spool.finish(notes).map_err(temporary_file_error)
+        let marks_strings = formats.iter().any(|it| it == STRING_FORMAT);
+        spool
+            .finish(marks_strings, notes)
+            .map_err(temporary_file_error)
     }
 
-    /// Returns a warning if a formula has no stored result, or all results are 0, as in workbooks that a library has written.
+    /// Fails if a formula has no stored result, and returns a warning if all results are 0. Libraries write such workbooks.
     fn note_uncalculated(&mut self, name: &str) -> Result<Option<String>> {
         let unreadable = |error| invalid(self.file, error);
         let mut cells = self.xlsx.worksheet_cells_reader(name).map_err(unreadable)?;
@@ -205,11 +209,14 @@ impl Workbook<'_> {
             first_formula.get_or_insert(u64::from(cell.pos.0) + 1);
             has_results |= cell.value != DataRef::Float(0.0);
             if cell.value == DataRef::Empty {
-                return Ok(Some(format!(
-                    "warning: formulas without a stored result are imported as NULL, first in line {}; to calculate \
-                     them, save the workbook in a spreadsheet program",
-                    u64::from(cell.pos.0) + 1
-                )));
+                return Err(Error::advised(
+                    format!(
+                        "{} line {}: a formula has no stored result",
+                        self.file,
+                        u64::from(cell.pos.0) + 1
+                    ),
+                    "to calculate it, save the workbook in a spreadsheet program",
+                ));
             }
         }
         Ok(first_formula.filter(|_| !has_results).map(|line| {
@@ -280,7 +287,7 @@ impl Spool {
         Ok(())
     }
 
-    fn finish(mut self, notes: Vec<String>) -> io::Result<Option<Sheet>> {
+    fn finish(mut self, marks_strings: bool, notes: Vec<String>) -> io::Result<Option<Sheet>> {
         if self.last.is_none() {
             return Ok(None);
         }
@@ -291,15 +298,8 @@ impl Spool {
             rows: Contents::new(file),
             margin: self.margin,
             width: self.columns - self.margin,
+            marks_strings,
             notes,
         }))
-    }
-}
-
-/// Returns the field type of a string cell. A string stays text, unless it marks a missing number.
-pub(super) fn string_type(text: &str) -> FieldType {
-    match types::is_missing_marker(text) {
-        true => FieldType::Quoted,
-        false => FieldType::String,
     }
 }

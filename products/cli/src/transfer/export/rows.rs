@@ -25,16 +25,7 @@ pub(super) async fn write_dump(
     out: &mut Destination,
 ) -> Result<()> {
     let mut entries = dump::read_entries(transaction, "1").await?;
-    let mut settings = String::new();
-    if tables.is_empty() {
-        for name in transfer::HEADER_PRAGMAS {
-            let read = transaction
-                .query_one::<(i64,)>(&format!("PRAGMA {name}"), ())
-                .await;
-            let (value,) = read.map_err(Error::Statement)?;
-            settings.extend((value != 0).then(|| format!("PRAGMA {name}={value};\n")));
-        }
-    } else {
+    if !tables.is_empty() {
         let names = resolve(&entries, database, tables)?;
         let names: Vec<String> = names.into_iter().map(literal::text).collect();
         let condition = format!("tbl_name COLLATE NOCASE IN ({})", names.join(","));
@@ -46,7 +37,7 @@ pub(super) async fn write_dump(
         bar.set_position(out.written_bytes);
         out.write_all(text.as_bytes()).map_err(&failed)
     };
-    dump::write_script(transaction, &entries, &settings, &mut print).await
+    dump::write_script(transaction, &entries, tables.is_empty(), &mut print).await
 }
 
 /// Writes the selected tables or the query. Returns a summary, such as `3 rows of item`.

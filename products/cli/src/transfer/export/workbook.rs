@@ -8,6 +8,7 @@ use rust_xlsxwriter::{Format, XlsxError};
 
 use super::writer::location;
 use crate::render::{cell, formula, type_markers};
+use crate::shell::import::is_missing_marker;
 
 /// The number of rows that fit below a sheet's header.
 const MAX_ROWS: u32 = 1_048_575;
@@ -36,8 +37,8 @@ fn cell_format(value: &Value, is_in_empty_row: bool) -> Option<Format> {
         Value::Text(text) | Value::Iso8601(text) if formula::is_formula(text) => {
             return Some(Format::new().set_quote_prefix());
         }
-        Value::Text(text) | Value::Iso8601(text) if text.is_empty() => {
-            type_markers::EMPTY_STRING_FORMAT
+        Value::Text(text) | Value::Iso8601(text) if text.is_empty() || is_missing_marker(text) => {
+            type_markers::STRING_FORMAT
         }
         Value::Null if is_in_empty_row => type_markers::NULL_FORMAT,
         Value::Float(real) if real.fract() == 0.0 && real.abs() < 1e16 => type_markers::REAL_FORMAT,

@@ -12,7 +12,6 @@ use crate::shell::runner::counted;
 const FORMULA: &str = "a spreadsheet would run text as a formula; for spreadsheets, export to .xlsx or use --format spreadsheet";
 const BLOB: &str = "blobs are written as hexadecimal text";
 const LONG_NUMBER: &str = "numbers that a spreadsheet cannot hold exactly are written as text";
-const EMPTY_ROW: &str = "the row has only NULLs; to import such rows, use --keep-empty-rows";
 
 /// A format that holds only column names and rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,17 +40,13 @@ impl TableFormat {
         }
     }
 
-    fn is_delimited(self) -> bool {
-        matches!(self, Self::Csv | Self::SpreadsheetCsv | Self::Tsv)
-    }
-
     /// Returns `None` for a workbook.
     fn renderer(self, columns: &[String]) -> Option<Renderer> {
         let (mode, variant) = match self {
             Self::Csv => (Mode::Csv, Variant::Sqlite3Csv),
             Self::SpreadsheetCsv => (Mode::Csv, Variant::Spreadsheet),
             Self::Tsv => (Mode::Csv, Variant::Standard),
-            Self::Json => (Mode::Json, Variant::TypedJson),
+            Self::Json => (Mode::Json, Variant::Standard),
             Self::JsonLines => (Mode::Json, Variant::JsonLines),
             Self::Xlsx => return None,
         };
@@ -138,9 +133,8 @@ impl<'o> TableWriter<'o> {
     }
 
     fn inspect(&mut self, values: &[Value]) {
-        let is_blank = self.format.is_delimited() && values.iter().all(|it| *it == Value::Null);
         for (value, column) in values.iter().zip(&self.columns) {
-            if let Some(caveat) = self.format.caveat(value).or(is_blank.then_some(EMPTY_ROW)) {
+            if let Some(caveat) = self.format.caveat(value) {
                 let first = || (0, location(&self.table, self.rows, column));
                 self.caveats.entry(caveat).or_insert_with(first).0 += 1;
             }
@@ -200,15 +194,6 @@ mod tests {
             assert_eq!(written(format, &rows), (expected.to_owned(), warnings));
         }
         assert_eq!(written(TableFormat::JsonLines, &[]).0, "");
-    }
-
-    #[test]
-    fn csv_reports_rows_that_an_import_would_skip() {
-        let (_, warnings) = written(TableFormat::SpreadsheetCsv, &[[Value::Null, Value::Null]]);
-        assert_eq!(
-            warnings,
-            [format!("t, row 1, column a (2 values in all): {EMPTY_ROW}")]
-        );
     }
 
     #[test]

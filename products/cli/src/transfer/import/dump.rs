@@ -17,10 +17,11 @@ use crate::progress;
 use crate::shell::batch_inserts::{BatchTransaction, InsertBatch};
 use crate::shell::dump::read_entries;
 use crate::sql::dump::Entry;
+use crate::sql::dump::HEADER_PRAGMAS;
 use crate::sql::lexer::Scanner;
 use crate::sql::virtual_table::VirtualTable;
 use crate::sql::{Statement, classify, literal};
-use crate::transfer::{HEADER_PRAGMAS, rate, warn};
+use crate::transfer::{rate, warn};
 
 /// The server checks a replacement of these databases only if it is an SQLite file.
 const SYSTEM_DATABASES: [&str; 3] = ["ferrolite.users", "ferrolite.changes", "ferrolite.replicas"];

@@ -51,8 +51,8 @@ fn one_table_has_many_forms() {
         ("id,name,score,\n1,Ana,12.5,\n2,\"B, C\",,\n", "", ""),
         (
             "id,name,score\n\n1,Ana,12.5\n  \n2,\"B, C\",\n,,\n,,\n",
+            "--skip-empty-rows",
             "",
-            "rows without values are skipped, first in line 6",
         ),
         (
             "Report 2024,,\n,,\nid,name,score\n1,Ana,12.5\n2,\"B, C\",\n",
@@ -93,6 +93,76 @@ fn one_table_has_many_forms() {
             notes.contains(note) && notes.is_empty() == note.is_empty(),
             "{text}: {notes}"
         );
+    }
+}
+
+/// Spaces, rows of NULLs and quoted strings are data.
+#[test]
+fn nothing_is_dropped() {
+    for (text, options, expected, note) in [
+        (
+            "a,b\nx, p \n",
+            "",
+            "a TEXT, b TEXT | 'x' ' p '",
+            "use --trim",
+        ),
+        (
+            "a,b\nx, 5\n",
+            "--trim",
+            "a TEXT, b INTEGER | 'x' 5",
+            "trimmed",
+        ),
+        (
+            "a, b\nx, 5\n",
+            "",
+            "a TEXT, b INTEGER | 'x' 5",
+            "--keep-blanks",
+        ),
+        (
+            "a, \"b\"\nx, 5\n",
+            "",
+            "a TEXT, b INTEGER | 'x' 5",
+            "trimmed",
+        ),
+        (
+            "a, b\nx, p\n",
+            "--keep-blanks",
+            "a TEXT, b TEXT | 'x' ' p'",
+            "kept",
+        ),
+        (
+            "a,b\n,\n\n \n1,2\n",
+            "",
+            "a INTEGER, b INTEGER | NULL NULL | 1 2",
+            "first in line 2; use --skip-empty-rows",
+        ),
+        (
+            ",\n7,2\n3,4\n",
+            "",
+            "column1 INTEGER, column2 INTEGER | NULL NULL | 7 2 | 3 4",
+            "looks like data",
+        ),
+        (
+            "a\n1\n\n(2 rows)\n\n",
+            "",
+            "a INTEGER | 1 | NULL",
+            "row count",
+        ),
+        (
+            "a,b\n1,\"2\"\n",
+            "",
+            "a INTEGER, b TEXT | 1 '2'",
+            "b is a text column",
+        ),
+        ("a,b\n\"1\",\"2\"\n", "", "a INTEGER, b INTEGER | 1 2", ""),
+        (
+            "\"a\",\"b\"\n1,\"2\"\n",
+            "",
+            "a INTEGER, b INTEGER | 1 2",
+            "",
+        ),
+    ] {
+        check(read("f.csv", text.as_bytes(), options, &[]), expected, note);
     }
 }
 
@@ -137,7 +207,7 @@ fn a_header_finds_its_table() {
             "01,2\n,\n1.10,\n",
             "",
             "a b",
-            &[r#""01" "2""#, r#""1.10" -"#],
+            &[r#""01" "2""#, "- -", r#""1.10" -"#],
         ),
         ("x\n1,2\n", "", "a b", &[r#""x" -"#, r#""1" "2""#]),
         ("1,5;2,5\n", "--decimal ,", "a b", &[r#""1,5" "2.5""#]),

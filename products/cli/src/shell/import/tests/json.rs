@@ -79,10 +79,6 @@ fn errors_name_the_line() {
         ("[{\"a\":1}]\nx", "line 2: invalid JSON"),
         ("{\"a\":1}\n5", "line 2: expected an object"),
         ("{\"a\":1,\"a\":2}", "line 1: the key \"a\" occurs twice"),
-        (
-            "{\"a\":\"\\u0000\"}",
-            "line 1, column a: the value contains a NUL",
-        ),
         ("{\"a\":1}\n{\"b\":1}", "line 2: t has no column \"b\""),
         (&deep, "line 2: the JSON is nested deeper"),
         (&array, "line 1: the JSON is nested deeper than 1000"),

@@ -7,7 +7,8 @@ use super::read;
 use crate::transfer::export::writer::{TableFormat, TableWriter};
 
 const TYPES: [&str; 5] = ["INTEGER", "REAL", "NUMERIC", "TEXT", "BLOB"];
-const PIECES: [&str; 26] = [
+const PIECES: [&str; 27] = [
+    "a\0",
     "",
     " ",
     ",",
@@ -102,13 +103,7 @@ fn round_trip(format: TableFormat, file: &str, seed: u64) {
         .filter(|_| !is_inferred)
         .collect();
     let context = format!("{file}, seed {seed}");
-    let options = match types == ["TEXT"] && is_inferred {
-        _ if is_typed => "",
-        // A single column of values such as `a;b` looks like two columns below a title.
-        true => "--keep-empty-rows --separator none",
-        false => "--keep-empty-rows",
-    };
-    let (plan, imported) = read(file, &bytes, options, &existing).expect(&context);
+    let (plan, imported) = read(file, &bytes, "", &existing).expect(&context);
     assert_eq!((plan.columns, imported), (names, rows), "{context}");
 }
 

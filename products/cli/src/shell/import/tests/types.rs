@@ -151,7 +151,7 @@ fn existing_columns_keep_their_types() {
         ("a date", "2024-01-15\n", "a ANY | '2024-01-15'", ""),
     ] {
         check(
-            read("f.csv", text.as_bytes(), "--keep-empty-rows", &[column]),
+            read("f.csv", text.as_bytes(), "", &[column]),
             expected,
             note,
         );

@@ -1,11 +1,9 @@
 //! Conversion of a cell to JSON, according to its number format.
 
-use calamine::{DataRef, ExcelDateTime, Style};
+use calamine::{DataRef, DataType, ExcelDateTime, Style};
 use serde_json::Value;
 
-use crate::render::type_markers::{
-    self, EMPTY_STRING_FORMAT, LITERAL_FORMAT, NULL_FORMAT, REAL_FORMAT,
-};
+use crate::render::type_markers::{self, LITERAL_FORMAT, NULL_FORMAT, REAL_FORMAT, STRING_FORMAT};
 use crate::shell::import::{numbers, types};
 use crate::sql::literal;
 
@@ -17,10 +15,10 @@ pub(super) fn number_format(style: &Style) -> String {
 /// Returns `None` for a cell without a value.
 pub(super) fn to_json(cell: &DataRef<'_>, format: &str) -> Option<String> {
     let value = match (value(cell, zero_padding(format)), format) {
-        (Value::Null, EMPTY_STRING_FORMAT) => "".into(),
+        (Value::Null, STRING_FORMAT) => "".into(),
         (Value::Null, NULL_FORMAT) => Value::Null,
         (Value::Null, _) => return None,
-        (Value::Number(number), REAL_FORMAT) => number.as_f64().into(),
+        (Value::Number(_), REAL_FORMAT) => cell.as_f64().into(),
         (Value::String(text), LITERAL_FORMAT) => return Some(literal_to_json(&text)),
         (value, _) => value,
     };
