@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use ferrolite_memory::Account;
+use ferrolite_sql_text::settings::ForeignKeyActions;
 use ferrolite_wire::changes::{Changes, FullPosition, History};
 use ferrolite_wire::outcome::{Horizon, Outcome, Ticket};
 use ferrolite_wire::{ChangesFrom, ENGINE_RESTARTED, ErrorCode, Value};
@@ -424,6 +425,14 @@ pub trait Session: Send + 'static {
         let statement = Statement::control(&format!("PRAGMA busy_timeout = {milliseconds}"));
         async move { self.run(statement, &mut DiscardRows).await.map(drop) }
     }
+
+    /// Sets which foreign key actions later statements may run, until one sets `PRAGMA foreign_keys`. A new session must
+    /// [refuse](ForeignKeyActions::Refuse) them. By default the setting is ignored.
+    fn set_foreign_key_actions(&mut self, _actions: ForeignKeyActions) {}
+
+    /// Runs the next statement without foreign keys, also inside a transaction, unless the actions are set again before it. By default
+    /// nothing happens.
+    fn skip_foreign_keys(&mut self) {}
 
     /// The current request has ended, and the session is kept until it is [renewed](Session::renew). By default nothing happens.
     fn suspend(&mut self) {}

@@ -79,12 +79,7 @@ impl<N: Node> Server<N> {
         compatibility: Compatibility,
     ) -> Self {
         let inner = Inner {
-            service: Arc::new(Service::new(
-                Arc::<N>::clone(&node),
-                options,
-                browsers,
-                compatibility,
-            )),
+            service: Service::new(Arc::<N>::clone(&node), options, browsers, compatibility),
             is_ending: watch::Sender::new(false),
             heartbeats: heartbeat::Connections::default(),
         };

@@ -129,8 +129,6 @@ pub(crate) struct Status {
     pub(crate) is_new_cluster: bool,
     /// The current term.
     pub(crate) term: u64,
-    /// The replica's time at which it has learned of that term.
-    pub(crate) term_began_ms: u64,
     /// The leader's id and address, if known.
     pub(crate) leader: Option<(NodeId, String)>,
     /// Whether this node is the leader.

@@ -98,16 +98,6 @@ impl Handle {
         self.io_watchdog.occupy()
     }
 
-    /// The time since a change of the leader. `None` in the term of the cluster's first leader.
-    #[cfg(feature = "http")]
-    pub(crate) fn time_since_leader_change(&self) -> Option<Duration> {
-        /// A cluster is bootstrapped in term 1.
-        const FIRST_LEADERS_TERM: u64 = 2;
-        let status = self.status.borrow();
-        let elapsed_ms = self.lease.now_ms().saturating_sub(status.term_began_ms);
-        (status.term > FIRST_LEADERS_TERM).then(|| Duration::from_millis(elapsed_ms))
-    }
-
     pub(super) async fn ask(
         &self,
         event: impl FnOnce(oneshot::Sender<Result<(), Error>>) -> Event,

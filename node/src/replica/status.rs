@@ -80,9 +80,6 @@ impl Replica {
                 || status.leader_id() != leader
                 || members_changed
                 || status.halted != *halted;
-            if status.term != term {
-                status.term_began_ms = self.node.lease.now_ms();
-            }
             if changed {
                 status.term = term;
                 status.leads = leads;

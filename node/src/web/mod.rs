@@ -17,7 +17,6 @@ mod permit;
 mod pool;
 mod probe;
 mod readiness;
-mod rebuilds;
 mod replicas;
 mod session;
 

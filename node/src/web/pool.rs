@@ -11,7 +11,6 @@ use ferrolite_http::Permit;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::rebuilds::Rebuilds;
 use crate::scheduling::erased::boxed;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::interrupts::{Interrupts, Observer};
@@ -33,7 +32,6 @@ pub(super) struct PooledSession {
 #[derive(Default)]
 pub(super) struct Pool {
     waiting: Mutex<Waiting>,
-    pub(super) rebuilds: Rebuilds,
     /// The server's function that warns forwarding nodes.
     pub(super) notice: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }

@@ -7,6 +7,7 @@ use ferrolite_http::{
     AccessLevel, Column, Description, ExecSummary, Failure, Interrupter, Permit, ReadConsistency,
     ResultHeader, Rows, Session, Statement,
 };
+use ferrolite_sql_text::settings::ForeignKeyActions;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 use ferrolite_wire::outcome::Ticket;
@@ -15,7 +16,6 @@ use tokio::task::coop::consume_budget;
 use super::missing_table;
 use super::permit::level;
 use super::pool::{Pool, PooledSession};
-use super::rebuilds::Intent;
 use crate::context::Context;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::failure;
@@ -37,7 +37,8 @@ pub(super) struct WebSession {
     ended: Option<Failure>,
     /// The ticket of the current request, until it is claimed.
     ticket: Option<Ticket>,
-    foreign_keys: Intent,
+    /// The next statement runs without foreign keys.
+    skips_foreign_keys: bool,
 }
 
 /// A longer error message is truncated. It can quote SQL or a value, and a response can repeat it for each statement.
@@ -102,6 +103,8 @@ impl WebSession {
             }
         };
         kept.database.set_staleness(staleness);
+        kept.database
+            .set_foreign_key_actions(ForeignKeyActions::Refuse);
         kept.assign(permit);
         Ok(Self {
             kept: Some(kept),
@@ -109,7 +112,7 @@ impl WebSession {
             is_busy: false,
             ended: None,
             ticket: None,
-            foreign_keys: Intent::None,
+            skips_foreign_keys: false,
         })
     }
 
@@ -187,7 +190,6 @@ impl Drop for WebSession {
         };
         kept.database.keep_ticket(false);
         kept.database.release_claim();
-        self.pool.rebuilds.close(&kept, self.foreign_keys);
         if !self.is_busy && self.ended.is_none() && kept.database.reset_for_reuse() {
             self.pool.keep(kept);
         } else {
@@ -266,20 +268,16 @@ impl Session for WebSession {
         let text = Text::sql(Arc::clone(&sql), at);
         // Remains set if this future is dropped.
         self.is_busy = true;
-        let dropped = (self.kept.as_ref()).and_then(|kept| {
-            self.pool
-                .rebuilds
-                .examine(kept, &mut self.foreign_keys, rest)
-        });
-        let mut skips_actions = false;
+        let skips_foreign_keys = std::mem::take(&mut self.skips_foreign_keys);
         let database = self.database_for(rest, extent)?;
         let ran = async {
             database.leave_placeholder_for(&text).await?;
             if alone {
                 database.expect_alone(&text).await?;
             }
-            if let Some(dropped) = dropped {
-                skips_actions = Box::pin(dropped.prepare(database)).await?;
+            // A session that replaces this one refuses the actions instead.
+            if skips_foreign_keys && let Ok(session) = database.session() {
+                session.sql.enforce_foreign_keys(false);
             }
             if reader.rows.accepts_infinity() {
                 database
@@ -292,13 +290,8 @@ impl Session for WebSession {
             }
         };
         let ran = ran.await;
-        if skips_actions
-            && database
-                .session()
-                .map(|it| it.sql.enforce_foreign_keys(true))
-                .is_err()
-        {
-            self.ended = Some(http_failure(failure::Failure::not_leader()));
+        if skips_foreign_keys && let Ok(session) = database.session() {
+            session.sql.enforce_foreign_keys(true);
         }
         self.is_busy = false;
         if let Err(failure) = ran {
@@ -356,6 +349,17 @@ impl Session for WebSession {
     async fn set_busy_timeout(&mut self, timeout: Duration) -> Result<(), Failure> {
         self.database()?.set_busy_timeout(timeout);
         Ok(())
+    }
+
+    fn set_foreign_key_actions(&mut self, actions: ForeignKeyActions) {
+        self.skips_foreign_keys = false;
+        if let Some(kept) = &mut self.kept {
+            kept.database.set_foreign_key_actions(actions);
+        }
+    }
+
+    fn skip_foreign_keys(&mut self) {
+        self.skips_foreign_keys = true;
     }
 
     fn suspend(&mut self) {

@@ -44,8 +44,11 @@ const checks = {
       await client.execute("DROP TABLE shelf");
       await client.execute("ALTER TABLE __new_shelf RENAME TO shelf");
     }
+    await assert.rejects(client.execute("DELETE FROM shelf"), /PRAGMA foreign_keys = OFF to keep them/);
     await client.execute("PRAGMA foreign_keys=ON");
     assert.equal((await client.execute("SELECT * FROM jar")).rows.length, 1);
+    await client.execute("DELETE FROM shelf");
+    assert.equal((await client.execute("SELECT * FROM jar")).rows.length, 0);
   },
   async "a batch is one transaction"() {
     const broken = client.batch(["INSERT INTO v(x) VALUES (7)", "INSERT INTO nowhere VALUES (1)"], "write");

@@ -8,7 +8,6 @@ pub(crate) mod tickets;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use ferrolite_memory::Account;
 use http_body_util::BodyExt;
 use hyper::header::{
@@ -21,7 +20,6 @@ use self::keepalive::Keepalives;
 pub(crate) use self::losses::Losses;
 use self::losses::Sent;
 use self::pool::{ConnectionPool, PooledConnection};
-use crate::access::{Rights, unauthorized};
 use crate::body::Body;
 use crate::compatibility::Tenant;
 use crate::cross_origin::BROWSER_HEADERS;
@@ -215,37 +213,6 @@ impl Forwarder {
             response.headers_mut().remove(header);
         }
         Ok(response)
-    }
-
-    /// Sends queued writes to the leader and returns the response body.
-    pub(crate) async fn post(
-        &self,
-        leader: u64,
-        path: &str,
-        headers: HeaderMap,
-        permit: &Permit,
-        body: Bytes,
-    ) -> Result<Body, Refusal> {
-        let uri = path
-            .parse::<Uri>()
-            .map_err(|error| Refusal::bad_request(error.to_string()))?;
-        let mut request = Request::new(Body::Whole(body));
-        *request.method_mut() = Method::POST;
-        *request.uri_mut() = uri;
-        *request.headers_mut() = headers;
-        let sender = permit.with_rights(Rights::WRITE);
-        let response = self.forward(leader, &sender, request).await?;
-        let status = response.status();
-        if status.is_success() {
-            return Ok(response.into_body());
-        }
-        // This response has no body.
-        if status == StatusCode::UNAUTHORIZED {
-            return Err(unauthorized());
-        }
-        let answer = response.into_body().collect().await;
-        let answer = answer.map_err(|error| lost(&error))?.to_bytes();
-        Err(Refusal::new(status, String::from_utf8_lossy(&answer)))
     }
 }
 

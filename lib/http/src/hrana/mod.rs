@@ -9,6 +9,7 @@ mod baton;
 pub(crate) mod concurrency;
 mod continuation;
 mod error;
+mod lost_pragmas;
 mod model;
 mod parse;
 mod result;
@@ -26,11 +27,13 @@ use hyper::{Method, Response, StatusCode};
 
 pub(crate) use self::continuation::Continuation;
 pub(crate) use self::error::refused;
+pub(crate) use self::lost_pragmas::{CONNECTION_ID, LostPragmas};
 pub(crate) use self::retry::only_reads;
 pub(crate) use self::stream_table::StreamTable;
 
 use self::baton::Loss;
 use self::error::JSON;
+use self::lost_pragmas::ForeignKeys;
 use self::model::{Request, Text};
 use self::stream::Stream;
 use self::stream_table::Found;
@@ -105,6 +108,7 @@ async fn resume(
             stream.extent = permit.rights().access_level();
             stream.session.inner.renew(permit);
             stream.session.begin_request(attempt);
+            stream.foreign_keys.begin_request(&call.headers);
             stream.may_have_committed = false;
             stream.commit_error = None;
             stream.continues_transaction = stream.session.in_transaction();
@@ -138,7 +142,10 @@ async fn resume(
     if lost == Loss::Transaction && !is_replay && first.is_some_and(baton::rolls_back) {
         session.control("BEGIN").await?;
     }
-    let mut stream = Stream::new(database.clone(), session, &service.memory);
+    let sender = service.lost_pragmas.sender(database, permit, &call.headers);
+    let mut foreign_keys = ForeignKeys::new(&service.lost_pragmas, sender);
+    foreign_keys.begin_request(&call.headers);
+    let mut stream = Stream::new(database.clone(), session, foreign_keys, &service.memory);
     stream.extent = permit.rights().access_level();
     if is_replay
         && baton.is_some_and(|it| lost == Loss::Settings || it.starts_with(baton::HAS_SETTINGS))

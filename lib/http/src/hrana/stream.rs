@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::baton::{self, Loss};
 use super::error::{RequestError, StreamError};
+use super::lost_pragmas::ForeignKeys;
 use super::model::{Batch, Request, Sql, Stmt, Text};
 use super::result::{self, Layout, ResultWriter};
 use super::validation::{MAX_STORED_SQL, MAX_STORED_SQL_BYTES, Validator};
@@ -34,6 +35,7 @@ use crate::rqlite;
 pub(crate) struct Stream {
     pub(super) database: String,
     pub(super) session: RetryGuard,
+    pub(super) foreign_keys: ForeignKeys,
     /// The client's access level.
     pub(super) extent: AccessLevel,
     stored: HashMap<i64, Arc<str>>,
@@ -65,10 +67,16 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    pub(super) fn new(database: String, session: RetryGuard, account: &Account) -> Self {
+    pub(super) fn new(
+        database: String,
+        session: RetryGuard,
+        foreign_keys: ForeignKeys,
+        account: &Account,
+    ) -> Self {
         Self {
             database,
             session,
+            foreign_keys,
             extent: AccessLevel::Reads,
             stored: HashMap::new(),
             stored_memory: Footprint::new(account, Purpose::Prepared),
@@ -197,6 +205,7 @@ impl Stream {
         } else if self.only_reads && !baton::is_control(text) {
             statement.extent = AccessLevel::Reads;
         }
+        self.foreign_keys.prepare(text, &mut self.session.inner);
         let mut rows = Observer::new(rows);
         match self.session.run(statement, &mut rows).await {
             Err(failure) if self.is_undone(&failure) => Err(self.undone(failure, text).into()),

@@ -11,15 +11,10 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use ferrolite_wire::ErrorCode;
-use hyper::HeaderMap;
-use hyper::header::{HeaderName, HeaderValue};
 
 pub(crate) use self::guard::Guarded;
 use crate::access::{Credentials, Rights};
 use crate::node::Failure;
-
-/// A random name of the client's connection. The node that has the connection adds it to each request.
-pub(crate) const CONNECTION_ID: HeaderName = HeaderName::from_static("x-ferrolite-connection");
 
 /// A future that an [`Authority`] returns.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -41,7 +36,6 @@ pub struct Permit {
     /// Identifies a sender who has no user name.
     token: Option<Arc<str>>,
     caller: Option<Cow<'static, str>>,
-    connection: Option<HeaderValue>,
     /// None if the rights never change.
     authority: Option<Arc<dyn Authority>>,
     extension: Option<Arc<dyn Any + Send + Sync>>,
@@ -153,19 +147,6 @@ impl Permit {
     /// Whether both permits were issued to the same user, or to bearers of the same token.
     pub fn has_sender_of(&self, other: &Self) -> bool {
         self.user == other.user && self.token == other.token
-    }
-
-    /// The same permit, for a request with these headers.
-    pub(crate) fn for_request(&self, headers: &HeaderMap) -> Self {
-        Self {
-            connection: headers.get(CONNECTION_ID).cloned(),
-            ..self.clone()
-        }
-    }
-
-    /// Whether both requests are known to have arrived on the same connection of a client, also if they were forwarded.
-    pub fn has_connection_of(&self, other: &Self) -> bool {
-        self.connection.is_some() && self.connection == other.connection
     }
 
     /// Fails if the sender no longer has the `needed` rights.

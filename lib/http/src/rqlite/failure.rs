@@ -45,6 +45,11 @@ impl Progress {
         self.has_unsettled_error = false;
     }
 
+    /// Whether a result is final, so that the request cannot be repeated.
+    pub(super) fn has_settled(&self) -> bool {
+        self.settled > 0
+    }
+
     /// Whether a result shows that the open transaction has failed.
     pub(super) fn shows_error(&self) -> bool {
         self.has_unsettled_error

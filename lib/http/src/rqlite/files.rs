@@ -14,8 +14,7 @@ use hyper::{Request, Response, StatusCode};
 
 use super::dump;
 use super::foreign_keys::ForeignKeys;
-use super::result::ResultWriter;
-use super::run::RequestOptions;
+use super::result::{Form, Kind, ResultWriter};
 use super::script::Script;
 use crate::access;
 use crate::body::{self, Body, Output};
@@ -26,6 +25,14 @@ use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::route::{self, Target};
 use crate::service::{Call, Service};
+
+/// The form of a script's result.
+const FORM: Form = Form {
+    kind: Kind::Execute,
+    associative: false,
+    bytes_as_array: false,
+    qualify_columns: false,
+};
 
 /// The magic string at the start of every SQLite file.
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
@@ -229,7 +236,7 @@ pub(super) async fn load(service: &Service, mut call: Call) -> Result<Response<B
             .as_ref()
             .map(|done| *done)
             .map_err(|failure| &*failure.message);
-        ResultWriter::new(&mut out, RequestOptions::QUEUED.form).finish(outcome, took);
+        ResultWriter::new(&mut out, FORM).finish(outcome, took);
         out.push("]}");
         Ok(out)
     });

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use super::request::Statements;
 use super::state::{State, Wrapping};
 use crate::forward::FORWARDED;
-use crate::permit::CONNECTION_ID;
+use crate::hrana::CONNECTION_ID;
 use crate::route::Target;
 
 const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-foreign-keys");
@@ -26,29 +26,53 @@ const NAME: &[u8] = b"foreign_keys";
 /// A database and credentials.
 type Scope = (String, Option<HeaderValue>);
 
+/// The last `PRAGMA foreign_keys` of a connection.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Setting {
+    /// Foreign keys are enforced, but their actions are [refused](ferrolite_sql_text::settings::ForeignKeyActions): rqlite would run none.
+    #[default]
+    Unset,
+    On,
+    Off,
+}
+
+impl Setting {
+    fn of(header: &HeaderValue) -> Self {
+        let mut stated = [Self::On, Self::Off].into_iter();
+        stated.find(|it| header == it.name()).unwrap_or_default()
+    }
+
+    /// Its value in the header. Nodes that refuse no actions report "on" for every setting but OFF.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Unset => "on",
+            Self::On => "requested",
+            Self::Off => "off",
+        }
+    }
+}
+
 /// The setting with which a request starts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct ForeignKeys {
-    pub(super) are_off: bool,
+    pub(super) setting: Setting,
     /// A new connection has them off.
     pub(super) are_off_by_default: bool,
 }
 
 impl ForeignKeys {
-    pub(super) const ON: Self = Self {
-        are_off: false,
-        are_off_by_default: false,
-    };
-
     pub(super) fn of(request: &HeaderMap) -> Self {
         Self {
-            are_off: request.get(HEADER).is_some_and(|setting| setting == "off"),
+            setting: request.get(HEADER).map(Setting::of).unwrap_or_default(),
             are_off_by_default: request.contains_key(DEFAULT_OFF),
         }
     }
 
     pub(super) fn add_to(self, request: &mut HeaderMap) {
-        report(self.are_off.then_some(true), request);
+        report(
+            Some(self.setting).filter(|it| *it != Setting::Unset),
+            request,
+        );
         if self.are_off_by_default {
             request.insert(DEFAULT_OFF, HeaderValue::from_static("1"));
         }
@@ -59,16 +83,20 @@ impl ForeignKeys {
 #[derive(Debug)]
 pub(crate) struct ConnectionSettings {
     id: Option<HeaderValue>,
-    are_off_by_default: bool,
-    /// The scopes whose setting differs from the default.
-    changed: Mutex<Vec<Scope>>,
+    default: Setting,
+    /// The settings that differ from the default.
+    changed: Mutex<Vec<(Scope, Setting)>>,
 }
 
 impl ConnectionSettings {
     pub(crate) fn new(are_off_by_default: bool) -> Self {
         Self {
             id: getrandom::u64().ok().map(HeaderValue::from),
-            are_off_by_default,
+            default: if are_off_by_default {
+                Setting::Off
+            } else {
+                Setting::Unset
+            },
             changed: Mutex::default(),
         }
     }
@@ -88,9 +116,11 @@ impl ConnectionSettings {
             target.database.to_string(),
             headers.get(AUTHORIZATION).cloned(),
         );
+        let changed = self.changed.lock();
+        let changed = changed.iter().find(|(known, _)| *known == scope);
         let setting = ForeignKeys {
-            are_off: self.changed.lock().contains(&scope) != self.are_off_by_default,
-            are_off_by_default: self.are_off_by_default,
+            setting: changed.map_or(self.default, |(_, setting)| *setting),
+            are_off_by_default: self.default == Setting::Off,
         };
         setting.add_to(headers);
         Some(scope)
@@ -98,13 +128,13 @@ impl ConnectionSettings {
 
     /// Remembers the setting that a response reports.
     pub(crate) fn update(&self, scope: Scope, response: &mut HeaderMap) {
-        let Some(setting) = response.remove(HEADER) else {
+        let Some(setting) = response.remove(HEADER).as_ref().map(Setting::of) else {
             return;
         };
         let mut scopes = self.changed.lock();
-        scopes.retain(|other| *other != scope);
-        if (setting == "off") != self.are_off_by_default {
-            scopes.push(scope);
+        scopes.retain(|(other, _)| *other != scope);
+        if setting != self.default {
+            scopes.push((scope, setting));
         }
     }
 }
@@ -117,23 +147,22 @@ pub(super) fn are_named(request: &Statements) -> bool {
     })
 }
 
-/// Whether foreign keys are off after these statements. `None` if they cannot change the setting.
-pub(super) fn are_left_off(
+/// The setting after these statements. `None` if they cannot change it.
+pub(super) fn left_by(
     request: &Statements,
     wrapping: Wrapping,
     before: ForeignKeys,
-) -> Option<bool> {
+) -> Option<Setting> {
     if !are_named(request) {
         return None;
     }
     let state = State::after(before, request, wrapping).ok()?;
-    Some(state.leaves_foreign_keys_off())
+    Some(state.foreign_keys_left())
 }
 
 /// Reports a changed setting in the headers.
-pub(super) fn report(are_off: Option<bool>, headers: &mut HeaderMap) {
-    if let Some(are_off) = are_off {
-        let setting = if are_off { "off" } else { "on" };
-        headers.insert(HEADER, HeaderValue::from_static(setting));
+pub(super) fn report(setting: Option<Setting>, headers: &mut HeaderMap) {
+    if let Some(setting) = setting {
+        headers.insert(HEADER, HeaderValue::from_static(setting.name()));
     }
 }

@@ -33,6 +33,7 @@ pub(crate) use self::failure::unknown_outcome;
 pub(crate) use self::files::rewrite_dump;
 pub(crate) use self::queue::Queue;
 pub(crate) use self::sql::{is_begin, is_write, pragma};
+pub(crate) use self::state::sets_foreign_keys;
 
 use self::change_count::ChangeCount;
 use self::foreign_keys::ForeignKeys;
@@ -139,7 +140,7 @@ impl RequestOptions {
                 qualify_columns: parameters.has("qualify_columns") && kind != Kind::Execute,
             },
             transaction: parameters.has("transaction"),
-            is_queued: queue::is_forwarded_batch(call),
+            queued: queue::contents(call),
             is_follower_read: false,
             foreign_keys: ForeignKeys::of(&call.headers),
             timings: parameters.has("timings"),
@@ -194,8 +195,7 @@ async fn run_statements(
     let (database, permit) = (call.database, call.permit);
     let session = service.node.open_for(&permit, &database, reads).await?;
     let mut session = RetryGuard::new(session, call.attempt);
-    let left_off =
-        foreign_keys::are_left_off(&statements, options.wrapping(), options.foreign_keys);
+    let left = foreign_keys::left_by(&statements, options.wrapping(), options.foreign_keys);
     let counts = Arc::clone(&service.change_counts);
     let body = body::produce(&service.memory, move |mut out| async move {
         let before = match options.form.kind {
@@ -215,7 +215,7 @@ async fn run_statements(
         Ok(out)
     });
     let mut response = reply(StatusCode::OK, reply::JSON, body.await?);
-    foreign_keys::report(left_off, response.headers_mut());
+    foreign_keys::report(left, response.headers_mut());
     Ok(response)
 }
 

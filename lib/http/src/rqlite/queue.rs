@@ -3,14 +3,16 @@
 //! One task batches the requests and writes them in order, with retries. Sequence numbers are local to the node and
 //! start at its start time in nanoseconds. The queue is held only in memory and is lost with the node, which clients
 //! accept by using it.
+//!
+//! A batch is one transaction, and is sent again only if it certainly has not committed. If its requests cannot share a transaction, each is
+//! written on its own.
 
 mod outcome;
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::Weak;
 use std::time::{Duration, SystemTime};
 
-use ferrolite_memory::Account;
 use ferrolite_sql_text::lexer::tokens;
 use ferrolite_sql_text::statements;
 use ferrolite_wire::ErrorCode;
@@ -20,24 +22,21 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::outcome::{Failed, Outcome};
-use super::change_count::ChangeCount;
 use super::foreign_keys::{self, ForeignKeys};
 use super::request::{self, SqlRequest, Statements};
-use super::run::{self, RequestOptions};
-use super::state::State;
+use super::run::Queued;
+use super::state::{State, Wrapping};
 use super::{DEFAULT_TIMEOUT, failure, read_statements, sql};
 use crate::access::Rights;
 use crate::body::{self, Body, CHUNK_BYTES};
-use crate::erased::{DynNode, boxed};
-use crate::execution::retry_guard::{Attempt, RetryGuard};
-use crate::forward::{FORWARDED, Forwarder};
+use crate::erased::boxed;
+use crate::forward::FORWARDED;
 use crate::memory::Footprint;
-use crate::node::{Chunks, Leader, ReadConsistency};
+use crate::node::{Chunks, Leader};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
-use crate::route;
-use crate::service::{Call, Service};
+use crate::service::{Call, QueuedRequest, Resolved, Service};
 
 /// A batch is closed once it has this many statements.
 const BATCH_STATEMENTS: usize = 128;
@@ -49,6 +48,8 @@ const BATCH_DELAY: Duration = Duration::from_millis(50);
 const MAX_QUEUED: usize = 1024;
 /// Delay before a failed batch is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The same, if its node was not the leader.
+const REDIRECT_DELAY: Duration = Duration::from_millis(50);
 /// How often a batch is retried that has run out of memory. The queue itself may hold what it lacks.
 const MEMORY_RETRIES: u32 = 30;
 
@@ -57,9 +58,9 @@ struct Item {
     origin: Origin,
     statements: Statements,
     /// Covers the copies that writing the statements takes.
-    memory: Footprint,
-    /// Its statements create session state, which must not reach those of other requests.
-    is_stateful: bool,
+    _memory: Footprint,
+    /// Its statements cannot share a transaction, or create session state that must not reach those of other requests.
+    is_alone: bool,
     failed: oneshot::Sender<Failed>,
 }
 
@@ -73,16 +74,6 @@ struct Origin {
     foreign_keys: ForeignKeys,
     /// The batch is a single request that runs in one transaction.
     transaction: bool,
-}
-
-impl Origin {
-    fn options(&self) -> RequestOptions {
-        RequestOptions {
-            transaction: self.transaction,
-            foreign_keys: self.foreign_keys,
-            ..RequestOptions::QUEUED
-        }
-    }
 }
 
 /// See the [module](self).
@@ -103,18 +94,20 @@ struct Tail {
 }
 
 struct Start {
+    service: Weak<Service>,
     items: mpsc::Receiver<Item>,
     written: watch::Sender<u64>,
 }
 
 impl Queue {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(service: Weak<Service>) -> Self {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let now = now.unwrap_or_default().as_nanos();
         let now = u64::try_from(now).unwrap_or_default();
         let (items, waiting) = mpsc::channel(MAX_QUEUED);
         let (written, last_written) = watch::channel(0);
         let start = Start {
+            service,
             items: waiting,
             written,
         };
@@ -173,7 +166,7 @@ impl Queue {
         service: &Service,
         origin: Origin,
         statements: Statements,
-        is_stateful: bool,
+        is_alone: bool,
         failed: oneshot::Sender<Failed>,
     ) -> Result<u64, Refusal> {
         let mut memory = Footprint::of_request(&service.memory, statements.bytes());
@@ -188,16 +181,15 @@ impl Queue {
             return Err(Refusal::shutting_down());
         }
         if let Some(start) = tail.start.take() {
-            let (forwarder, account) = (Arc::clone(&service.forwarder), service.memory.clone());
-            tokio::spawn(boxed(write_all(start, forwarder, account)));
+            spawn_writer(start);
         }
         tail.number += 1;
         slot.send(Item {
             number: tail.number,
             origin,
             statements,
-            memory,
-            is_stateful,
+            _memory: memory,
+            is_alone,
             failed,
         });
         Ok(tail.number)
@@ -232,21 +224,23 @@ pub(super) async fn enqueue(service: &Service, mut call: Call) -> Result<Respons
     }
     origin.transaction &= needs_transaction(&statements);
     // Errors can only be reported before the request is acknowledged.
-    let state = State::after(
-        origin.foreign_keys,
-        &statements,
-        origin.options().wrapping(),
-    )?;
+    let wrapping = if origin.transaction {
+        Wrapping::Request
+    } else {
+        Wrapping::None
+    };
+    let state = State::after(origin.foreign_keys, &statements, wrapping)?;
     for sql_request in statements.iter() {
         let checked = sql_request.arguments().check(sql_request.sql);
         checked.map_err(|mismatch| Refusal::bad_request(mismatch.to_string()))?;
     }
-    let is_stateful = state.is_stateful || origin.transaction;
+    let is_alone =
+        state.is_stateful || origin.transaction || !statements.distinct_sql().all(sql::only_writes);
     let results = statements.nonempty().count();
     let (failed, mut failure) = oneshot::channel();
     let pushed = service
         .queue
-        .push(service, origin, statements, is_stateful, failed);
+        .push(service, origin, statements, is_alone, failed);
     let number = pushed.await?;
     if wait {
         let written = tokio::time::timeout(timeout, service.queue.reach(number)).await;
@@ -273,10 +267,7 @@ pub(super) async fn enqueue(service: &Service, mut call: Call) -> Result<Respons
         Ok(out)
     });
     let mut response = reply(StatusCode::OK, reply::JSON, body.await?);
-    foreign_keys::report(
-        Some(state.leaves_foreign_keys_off()),
-        response.headers_mut(),
-    );
+    foreign_keys::report(Some(state.foreign_keys_left()), response.headers_mut());
     Ok(response)
 }
 
@@ -314,145 +305,149 @@ fn remove_own_transaction(request: &mut Statements) {
     }
 }
 
-/// Whether a request is a batch from another node's queue. Only those are forwarded with the right to write but not to read.
-pub(super) fn is_forwarded_batch(call: &Call) -> bool {
-    call.headers.contains_key(FORWARDED) && !call.rights.read
+/// What a request contains if it comes from a node's queue. Only those have the right to write but not to read.
+pub(super) fn contents(call: &Call) -> Option<Queued> {
+    match call.parameters.get("queued") {
+        _ if call.rights.read => None,
+        Some("batch") => Some(Queued::Batch),
+        Some(_) => Some(Queued::Request),
+        None => call
+            .headers
+            .contains_key(FORWARDED)
+            .then_some(Queued::Request),
+    }
+}
+
+/// The writer's future contains that of a request, so no `async fn` of a request can name it.
+fn spawn_writer(start: Start) {
+    tokio::spawn(boxed(write_all(start)));
 }
 
 /// Writes batches until the queue is dropped.
-async fn write_all(mut start: Start, forwarder: Arc<Forwarder>, account: Account) {
+async fn write_all(mut start: Start) {
     let mut ahead = None;
-    while let Some(first) = next(&mut ahead, &mut start.items).await {
-        let (origin, mut statements) = (first.origin, first.statements);
-        let mut memory = vec![first.memory];
-        let mut waiters = vec![(statements.nonempty().count(), first.failed)];
-        let mut last = first.number;
-        let gathering = tokio::time::sleep(BATCH_DELAY);
-        tokio::pin!(gathering);
-        while statements.len() < BATCH_STATEMENTS && !first.is_stateful {
-            let item = tokio::select! {
-                item = start.items.recv() => item,
-                () = &mut gathering => None,
-            };
-            match item {
-                Some(item)
-                    if item.origin == origin
-                        && !item.is_stateful
-                        && statements.bytes() + item.statements.bytes() < BATCH_BYTES =>
-                {
-                    waiters.push((item.statements.nonempty().count(), item.failed));
-                    statements.append(item.statements);
-                    memory.push(item.memory);
-                    last = item.number;
-                }
-                other => {
-                    ahead = other;
-                    break;
+    while let Some(batch) = gather(&mut ahead, &mut start.items).await {
+        let last = batch.last().map_or(0, |it| it.number);
+        match write(&start.service, &batch).await {
+            Ok(outcome) if outcome.error.is_some() && batch.len() > 1 => {
+                drop(outcome);
+                for item in batch {
+                    let written = write(&start.service, std::slice::from_ref(&item)).await;
+                    report(written, vec![item]);
                 }
             }
+            written => report(written, batch),
         }
-        let (mut may_have_run, mut memory_retries) = (false, 0..MEMORY_RETRIES);
-        let written = loop {
-            let refusal = match write_permitted(&forwarder, &origin, &statements, &account).await {
-                Ok(written) => break written,
-                Err(refusal) => refusal,
-            };
-            let reason = refusal.message.as_str();
-            may_have_run |= refusal.is_lost() || reason.contains("leadership lost");
-            let is_hopeless =
-                refusal.code == ErrorCode::NOMEM.name() && memory_retries.next().is_none();
-            if refusal.status != StatusCode::SERVICE_UNAVAILABLE
-                || is_hopeless
-                || start.items.is_closed()
-            {
-                log::error!(reason; "queued writes lost: cannot commit them");
-                break Outcome::failed(refusal.message);
-            }
-            log::warn!(reason; "cannot commit queued writes; retrying");
-            tokio::time::sleep(RETRY_DELAY).await;
-        };
-        written.report(may_have_run, waiters);
-        drop((statements, memory, written));
         start.written.send_replace(last);
     }
 }
 
-async fn next(ahead: &mut Option<Item>, items: &mut mpsc::Receiver<Item>) -> Option<Item> {
-    match ahead.take() {
-        Some(item) => Some(item),
-        None => items.recv().await,
+/// Returns the requests of the next batch. The first one that does not belong to it is left in `ahead`.
+async fn gather(ahead: &mut Option<Item>, items: &mut mpsc::Receiver<Item>) -> Option<Vec<Item>> {
+    let first = match ahead.take() {
+        Some(item) => item,
+        None => items.recv().await?,
+    };
+    let (mut count, mut bytes) = (first.statements.len(), first.statements.bytes());
+    let mut others = Vec::new();
+    let mut gathering = pin!(tokio::time::sleep(BATCH_DELAY));
+    while count < BATCH_STATEMENTS && !first.is_alone {
+        *ahead = tokio::select! {
+            item = items.recv() => item,
+            () = &mut gathering => None,
+        };
+        let fits = |it: &mut Item| {
+            it.origin == first.origin && !it.is_alone && bytes + it.statements.bytes() < BATCH_BYTES
+        };
+        let Some(item) = ahead.take_if(fits) else {
+            break;
+        };
+        (count, bytes) = (
+            count + item.statements.len(),
+            bytes + item.statements.bytes(),
+        );
+        others.push(item);
     }
+    others.insert(0, first);
+    Some(others)
 }
 
-/// Writes a batch, unless its sender has lost write access since it was queued.
-async fn write_permitted(
-    forwarder: &Forwarder,
-    origin: &Origin,
-    statements: &Statements,
-    account: &Account,
-) -> Result<Outcome, Refusal> {
-    origin.permit.check(Rights::WRITE).await?;
-    let writing = pin!(write(forwarder, origin, statements, account));
-    origin.permit.during(Rights::WRITE, writing).await
+fn report(written: Result<Outcome, Refusal>, batch: Vec<Item>) {
+    let outcome = written.unwrap_or_else(|refusal| Outcome::failed(refusal.message));
+    if let Some(reason) = outcome.error.as_deref() {
+        log::error!(reason; "queued writes have failed");
+    }
+    let waiters = batch
+        .into_iter()
+        .map(|it| (it.statements.nonempty().count(), it.failed));
+    outcome.report(waiters.collect());
 }
 
-/// Writes a batch on the leader. Errors of individual statements do not fail it.
-async fn write(
-    forwarder: &Forwarder,
-    origin: &Origin,
-    statements: &Statements,
-    account: &Account,
-) -> Result<Outcome, Refusal> {
-    if statements.iter().next().is_none() {
+/// Writes a batch, and retries it after errors that may pass. Errors of individual statements do not fail it.
+async fn write(service: &Weak<Service>, batch: &[Item]) -> Result<Outcome, Refusal> {
+    let is_empty = batch.iter().all(|it| it.statements.iter().next().is_none());
+    let Some(Item { origin, .. }) = batch.first().filter(|_| !is_empty) else {
         return Ok(Outcome::default());
+    };
+    let mut memory_retries = 0..MEMORY_RETRIES;
+    loop {
+        let written = {
+            let service = service.upgrade().ok_or_else(Refusal::shutting_down)?;
+            // The sender may have lost write access since the batch was queued.
+            origin.permit.check(Rights::WRITE).await?;
+            let writing = pin!(attempt(&service, origin, batch));
+            origin.permit.during(Rights::WRITE, writing).await
+        };
+        let refusal = match written {
+            Err(refusal) if refusal.status == StatusCode::SERVICE_UNAVAILABLE => refusal,
+            written => return written,
+        };
+        if refusal.code == ErrorCode::NOMEM.name() && memory_retries.next().is_none() {
+            return Err(refusal);
+        }
+        if refusal.is_undone() {
+            tokio::time::sleep(REDIRECT_DELAY).await;
+        } else {
+            log::warn!(reason = refusal.message.as_str(); "cannot commit queued writes; retrying");
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
     }
-    let node = &forwarder.node;
-    let response = match node.leader(|leader| leader != Leader::Unknown).await {
-        Leader::Here => write_here(&**node, origin, statements.clone(), account).await?,
-        Leader::At(leader) => {
-            let mut path = route::path(&origin.database, "/db/execute");
-            if origin.transaction {
-                path.push_str("?transaction");
-            }
-            let mut headers = HeaderMap::new();
-            headers.extend(origin.authorization.clone().map(|it| (AUTHORIZATION, it)));
-            origin.foreign_keys.add_to(&mut headers);
-            let body = statements.to_json();
-            forwarder
-                .post(leader, &path, headers, &origin.permit, body.into())
-                .await?
-        }
-        Leader::Unknown => return Err(Refusal::no_leader()),
-    };
-    let written = Outcome::receive(response, account).await?;
-    let Some(error) = written.error else {
-        return Ok(written);
-    };
-    // A transaction that would fail again must not block the queue.
-    let permanent = [run::TRANSACTION_ENDED, "constraint failed", "too large"];
-    let is_transient = || !permanent.iter().any(|text| error.contains(text));
-    Err(match written.is_transient.unwrap_or_else(is_transient) {
-        true if error.starts_with("out of memory") => {
-            Refusal::unavailable(error).with_code(ErrorCode::NOMEM.name())
-        }
-        true => Refusal::unavailable(error),
-        false => Refusal::bad_request(error),
-    })
 }
 
-async fn write_here(
-    node: &dyn DynNode,
-    origin: &Origin,
-    statements: Statements,
-    account: &Account,
-) -> Result<Body, Refusal> {
-    let session = node.open_for(&origin.permit, &origin.database, ReadConsistency::Newest);
-    let mut session = RetryGuard::new(session.await?, Attempt::default());
-    let (options, mut count) = (origin.options(), ChangeCount::default());
-    let body = body::produce(account, move |mut out| async move {
-        run::answer(&mut session, &statements, &options, &mut count, &mut out).await?;
-        out.push("}");
-        Ok(out)
-    });
-    body.await
+/// Sends a batch to the leader. It has had no effect if this fails with status 503.
+async fn attempt(service: &Service, origin: &Origin, batch: &[Item]) -> Result<Outcome, Refusal> {
+    let query = match batch {
+        [_] if origin.transaction => "queued&transaction",
+        [_] => "queued",
+        _ => "queued=batch",
+    };
+    let mut headers = HeaderMap::new();
+    headers.extend(origin.authorization.clone().map(|it| (AUTHORIZATION, it)));
+    origin.foreign_keys.add_to(&mut headers);
+    let mut all = Statements::default();
+    batch
+        .iter()
+        .for_each(|it| all.append(it.statements.clone()));
+    let mut request = QueuedRequest::new(
+        service,
+        &origin.database,
+        &origin.permit,
+        query,
+        headers,
+        all.to_json(),
+    )?;
+    let mut answer = request.send().await;
+    loop {
+        match async { Outcome::receive(answer?, &service.memory).await }.await {
+            Err(refusal) if refusal.is_lost() => {}
+            received => return received,
+        }
+        answer = match request.resolve().await {
+            Resolved::Committed(response) => Ok(response),
+            Resolved::NotCommitted => Err(Refusal::no_leader()),
+            Resolved::Unknown => Err(Refusal::internal(
+                "leadership lost: whether the request took effect is unknown",
+            )),
+        };
+    }
 }

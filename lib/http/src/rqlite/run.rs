@@ -9,13 +9,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ferrolite_sql_text::settings::ForeignKeyActions;
 use ferrolite_sql_text::statements;
 use ferrolite_wire::{ENGINE_RESTARTED, ErrorCode};
 use hyper::StatusCode;
 
 use super::change_count::ChangeCount;
 use super::failure::{self, Progress};
-use super::foreign_keys::{self, ForeignKeys};
+use super::foreign_keys::{self, ForeignKeys, Setting};
 use super::request::{SqlRequest, Statements};
 use super::result::{Form, Kind, ResultWriter};
 use super::sql;
@@ -30,11 +31,19 @@ use crate::json;
 use crate::node::{ExecSummary, Failure, Rows, Statement};
 use crate::refusal::Refusal;
 
-pub(super) const TRANSACTION_ENDED: &str = "a statement ended the request's transaction";
+const TRANSACTION_ENDED: &str = "a statement ended the request's transaction";
 /// Delay before a queued statement waits for the write lock again.
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How often a queued statement is repeated while other work has the node's memory.
 const MEMORY_RETRIES: u32 = 200;
+
+/// What a queue has sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Queued {
+    Request,
+    /// The writes of several requests. They commit together or not at all.
+    Batch,
+}
 
 /// The options of a request.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +52,7 @@ pub(super) struct RequestOptions {
     /// Run all statements in one transaction.
     pub(super) transaction: bool,
     /// The statements come from a queue. They have been acknowledged, so they can no longer be refused as a whole.
-    pub(super) is_queued: bool,
+    pub(super) queued: Option<Queued>,
     /// The request is forwarded to the leader if this follower cannot serve it.
     pub(super) is_follower_read: bool,
     pub(super) foreign_keys: ForeignKeys,
@@ -55,23 +64,6 @@ pub(super) struct RequestOptions {
 }
 
 impl RequestOptions {
-    /// The options for queued writes.
-    pub(super) const QUEUED: Self = Self {
-        form: Form {
-            kind: Kind::Execute,
-            associative: false,
-            bytes_as_array: false,
-            qualify_columns: false,
-        },
-        transaction: false,
-        is_queued: true,
-        is_follower_read: false,
-        foreign_keys: ForeignKeys::ON,
-        timings: false,
-        statement_timeout: None,
-        extent: AccessLevel::Writes,
-    };
-
     /// Whether the leader may succeed where this follower has failed.
     fn needs_leader(&self, failure: &Failure) -> bool {
         self.is_follower_read
@@ -127,7 +119,7 @@ pub(super) async fn answer(
     let progress = run.progress;
     let failure = match ran {
         Ok(()) if !session.in_transaction() => None,
-        Ok(()) if progress.shows_error() => (!options.is_queued).then(state::left_open),
+        Ok(()) if progress.shows_error() => options.queued.is_none().then(state::left_open),
         ran => {
             let failure = ran.err().unwrap_or_else(state::left_open);
             let is_undone = failure.code == ErrorCode::IOERR_NOT_LEADER
@@ -158,8 +150,11 @@ pub(super) async fn answer(
     out.push("]");
     if let Some(failure) = failure {
         failure::error_field(out.text(), rqlite_message(&failure, options.form.kind));
-        if options.is_queued {
-            let is_transient = Refusal::from(failure).status == StatusCode::SERVICE_UNAVAILABLE;
+        if options.queued.is_some() {
+            // The queue repeats the request after such an error, and first asks for its outcome if the leader has changed.
+            let may_repeat = failure.code.is_leadership_error() || !progress.has_settled();
+            let is_transient =
+                may_repeat && Refusal::from(failure).status == StatusCode::SERVICE_UNAVAILABLE;
             json::field(out.text(), "transient");
             json::number(out.text(), is_transient);
         }
@@ -201,16 +196,24 @@ impl Run<'_> {
         }
         let state = match State::after(options.foreign_keys, statements, options.wrapping()) {
             // Queues of older nodes do not check what they accept.
-            Err(_) if options.is_queued => return self.run_each().await.map(drop),
+            Err(_) if options.queued.is_some() => return self.run_each().await.map(drop),
             state => state?,
         };
         // Inside the transaction of the request, the client's own PRAGMA has no effect.
-        let is_wrapped = options.transaction && !statements.distinct_sql().all(sql::is_pragma);
-        let are_off =
-            state.wraps_without_foreign_keys() || options.foreign_keys.are_off && !is_wrapped;
-        // A session cannot be reused after a PRAGMA, so plain queries do without it.
-        if are_off && (writes || foreign_keys::are_named(statements)) {
-            self.session.control("PRAGMA foreign_keys = OFF").await?;
+        let setting = match state.is_wrapped {
+            true => state.foreign_keys(),
+            false => options.foreign_keys.setting,
+        };
+        match setting {
+            // A session cannot be reused after a PRAGMA, so plain queries do without it.
+            Setting::Off if writes || foreign_keys::are_named(statements) => {
+                self.session.control("PRAGMA foreign_keys = OFF").await?;
+            }
+            Setting::On => self
+                .session
+                .inner
+                .set_foreign_key_actions(ForeignKeyActions::Run),
+            Setting::Off | Setting::Unset => {}
         }
         if let Some(limit) = options.statement_timeout
             && options.form.kind != Kind::Query
@@ -220,13 +223,16 @@ impl Run<'_> {
         }
         let start = self.out.position();
         let is_batch =
-            options.form.kind == Kind::Execute && statements.len() > 1 && !state.is_stateful;
-        if !options.transaction && is_batch && statements.distinct_sql().all(sql::is_write) {
+            options.form.kind == Kind::Execute && !options.transaction && !state.is_stateful;
+        if is_batch && self.has_several_writes() {
             let before = (*self.count, self.progress);
             match self.run_in_transaction().await {
                 // After a timeout on the write lock, running them separately would wait that long for each statement.
                 Err(failure)
-                    if !is_fatal(&failure) && !failure.code.is_busy() && self.out.rewind(start) =>
+                    if !is_fatal(&failure)
+                        && !failure.code.is_busy()
+                        && options.queued != Some(Queued::Batch)
+                        && self.out.rewind(start) =>
                 {
                     (*self.count, self.progress) = before;
                     if self.session.in_transaction() {
@@ -240,6 +246,16 @@ impl Run<'_> {
             return self.run_in_transaction().await;
         }
         self.run_each().await.map(drop)
+    }
+
+    /// Whether the request consists of several writes. A queued script counts too, so that it has one outcome.
+    fn has_several_writes(&self) -> bool {
+        let (all, mut texts) = (self.statements, self.statements.distinct_sql());
+        if self.options.queued.is_none() {
+            return all.len() > 1 && texts.all(sql::is_write);
+        }
+        let mut each = all.iter().flat_map(|it| statements(it.sql));
+        each.nth(1).is_some() && texts.all(sql::only_writes)
     }
 
     /// Runs the statements in one transaction.
@@ -341,7 +357,7 @@ async fn run_sql(
         }
         let text = sql_request.sql.get(statement.at..).unwrap_or_default();
         let mut rows = Observer::new(rows);
-        let ran = match options.is_queued {
+        let ran = match options.queued.is_some() {
             true => run_queued(session, statement, &mut rows).await,
             false => run_with_timeout(session, statement, &mut rows, options).await,
         };

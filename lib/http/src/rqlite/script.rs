@@ -5,12 +5,13 @@
 
 use ferrolite_sql_text::dump::Loader;
 use ferrolite_sql_text::lexer::{LexemeKind, Scanner, tokens};
+use ferrolite_sql_text::settings::ForeignKeyActions;
 use ferrolite_sql_text::{Splitter, TransactionEffect, classify};
 use ferrolite_wire::ErrorCode;
 use hyper::StatusCode;
 
 use super::decoder::Decoder;
-use super::foreign_keys::ForeignKeys;
+use super::foreign_keys::{ForeignKeys, Setting};
 use super::sql;
 use super::state::{self, State};
 use crate::access::AccessLevel;
@@ -120,8 +121,10 @@ impl Script {
         mut held: Reservation,
         mut memory: Footprint,
     ) -> Result<Result<ExecSummary, Failure>, Refusal> {
-        if self.state.leaves_foreign_keys_off() {
-            control(&mut self.session, "PRAGMA foreign_keys = OFF").await?;
+        match self.state.foreign_keys() {
+            Setting::Off => control(&mut self.session, "PRAGMA foreign_keys = OFF").await?,
+            Setting::On => self.session.set_foreign_key_actions(ForeignKeyActions::Run),
+            Setting::Unset => {}
         }
         let (mut decoder, mut splitter) = (Decoder::default(), Splitter::new());
         // The splitter requires whole lines.

@@ -1,7 +1,7 @@
 //! Lexical checks on statements.
 
-use ferrolite_sql_text::classify;
 use ferrolite_sql_text::lexer::{Scanner, TokenKind, tokens};
+use ferrolite_sql_text::{classify, statements};
 
 /// PRAGMAs that would interfere with the node's storage, and whether each is disallowed only with a value.
 const DISALLOWED: [(&str, bool); 5] = [
@@ -63,6 +63,11 @@ pub(super) fn is_disallowed(sql: &str) -> bool {
 pub(crate) fn is_write(sql: &str) -> bool {
     let kind = classify(sql);
     kind.counts_changes || kind.changes_schema
+}
+
+/// Whether all statements of `sql` are such writes.
+pub(super) fn only_writes(sql: &str) -> bool {
+    statements(sql).all(is_write)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use ferrolite_sql_text::settings::{Affects, SETTINGS, Setting};
 use ferrolite_sql_text::{classify, statements};
 use ferrolite_wire::ErrorCode;
 
-use super::foreign_keys::ForeignKeys;
+use super::foreign_keys::{self, ForeignKeys};
 use super::request::Statements;
 use super::sql::{self, unquoted};
 use crate::node::Failure;
@@ -42,12 +42,13 @@ pub(super) enum Wrapping {
 /// Follows the session state of a request, statement by statement.
 #[derive(Debug, Default)]
 pub(super) struct State {
-    is_wrapped: bool,
+    /// The transaction around the request has begun.
+    pub(super) is_wrapped: bool,
     /// A BEGIN is open.
     has_begun: bool,
     /// The open savepoints, and whether each has been rolled back to.
     savepoints: Vec<(String, bool)>,
-    foreign_keys_off: bool,
+    foreign_keys: foreign_keys::Setting,
     foreign_keys_off_by_default: bool,
     /// `PRAGMA foreign_keys = ON` was ignored because a transaction was open.
     has_ignored_on: bool,
@@ -64,7 +65,7 @@ impl State {
     /// The state at the start of a request.
     pub(super) fn new(foreign_keys: ForeignKeys) -> Self {
         Self {
-            foreign_keys_off: foreign_keys.are_off,
+            foreign_keys: foreign_keys.setting,
             foreign_keys_off_by_default: foreign_keys.are_off_by_default,
             ..Self::default()
         }
@@ -93,14 +94,17 @@ impl State {
         self.is_wrapped = true;
     }
 
-    /// Whether foreign keys are off in the transaction around the request.
-    pub(super) fn wraps_without_foreign_keys(&self) -> bool {
-        self.is_wrapped && self.foreign_keys_off
+    /// The setting that is in effect. No statement changes it in the transaction around the request.
+    pub(super) fn foreign_keys(&self) -> foreign_keys::Setting {
+        self.foreign_keys
     }
 
-    /// Whether the client's last request for the setting was to turn foreign keys off.
-    pub(super) fn leaves_foreign_keys_off(&self) -> bool {
-        self.foreign_keys_off && !self.has_ignored_on
+    /// The setting for the connection's next request. An ignored `PRAGMA foreign_keys = ON` only ends an earlier OFF.
+    pub(super) fn foreign_keys_left(&self) -> foreign_keys::Setting {
+        match self.has_ignored_on {
+            true => foreign_keys::Setting::Unset,
+            false => self.foreign_keys,
+        }
     }
 
     /// Accounts for the next statement.
@@ -220,11 +224,17 @@ impl State {
         };
         self.is_stateful = true;
         if name == FOREIGN_KEYS {
+            let were_off = self.foreign_keys == foreign_keys::Setting::Off;
             if !self.in_transaction() {
-                (self.foreign_keys_off, self.has_ignored_on) = (!is_on, false);
+                self.foreign_keys = if is_on {
+                    foreign_keys::Setting::On
+                } else {
+                    foreign_keys::Setting::Off
+                };
+                self.has_ignored_on = false;
             } else if is_on {
-                self.has_ignored_on = self.foreign_keys_off;
-            } else if !self.foreign_keys_off {
+                self.has_ignored_on = were_off;
+            } else if !were_off {
                 return Err(ignored_in_transaction());
             }
         }
@@ -306,7 +316,7 @@ pub(super) fn left_open() -> Failure {
 }
 
 /// The value to which a statement sets `PRAGMA foreign_keys`, if it does.
-pub(super) fn sets_foreign_keys(sql: &str) -> Option<bool> {
+pub(crate) fn sets_foreign_keys(sql: &str) -> Option<bool> {
     let (_, value) = sql::pragma(sql).filter(|(name, _)| name == FOREIGN_KEYS)?;
     value.as_deref().map(is_on)
 }
@@ -342,7 +352,7 @@ mod tests {
     fn refusal(sql: &str, wrapping: Wrapping) -> String {
         let request = Statements::plain(sql, None, &ferrolite_memory::Account::default());
         let request = request.unwrap_or_default();
-        State::after(ForeignKeys::ON, &request, wrapping)
+        State::after(ForeignKeys::default(), &request, wrapping)
             .map_or_else(|failure| failure.message, |_| String::new())
     }
 

@@ -16,6 +16,7 @@ use crate::body::Body;
 use crate::execution::retry_guard::RESENT;
 use crate::forward::tickets::{RESOLVE, TICKET, Ticketing};
 use crate::forward::{self, FORWARDED, Losses, UNDONE};
+use crate::hrana;
 use crate::node::Leader;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
@@ -163,17 +164,33 @@ impl Service {
         losses: &mut Losses,
         ticketing: &mut Ticketing,
     ) -> Result<Response<Body>, Refusal> {
+        let pragmas = &self.lost_pragmas;
+        let is_between_nodes = leader.is_some() || head.headers.contains_key(FORWARDED);
+        let client = (is_between_nodes && hrana::handles(authorized.route))
+            .then(|| pragmas.sender(authorized.database, authorized.permit, &head.headers));
         let Some(leader) = leader else {
             ticketing.apply(self.node.horizon(), &mut head.headers)?;
-            return self
-                .answer_or_resolve(authorized.call(head, Upload::whole(body.clone())))
-                .await;
+            if let Some(client) = client {
+                pragmas.receive(client, &mut head.headers);
+            }
+            let call = authorized.call(head, Upload::whole(body.clone()));
+            let mut response = self.answer_or_resolve(call).await?;
+            if let Some(client) = client {
+                pragmas.send(client, response.headers_mut());
+            }
+            return Ok(response);
         };
         let link = self.forwarder.connect(leader).await?;
         ticketing.apply(link.horizon, &mut head.headers)?;
+        if let Some(client) = client {
+            pragmas.send(client, &mut head.headers);
+        }
         let request = Request::from_parts(head, Body::Whole(body.bytes.clone()));
         let sender = authorized.permit;
-        let response = self.forwarder.send(link, sender, request, losses).await?;
+        let mut response = self.forwarder.send(link, sender, request, losses).await?;
+        if let Some(client) = client {
+            pragmas.receive(client, response.headers_mut());
+        }
         match authorized.route {
             // A replica fails its committed write if these frames are cut off.
             "/sync/" => forward::buffered(response).await,

@@ -2,6 +2,7 @@
 
 mod leader;
 mod outcomes;
+mod queued;
 mod relay;
 
 use std::convert::Infallible;
@@ -16,6 +17,8 @@ use hyper::http::request;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use tokio::time::Instant;
 
+pub(crate) use self::outcomes::Resolved;
+pub(crate) use self::queued::QueuedRequest;
 pub(crate) use self::relay::Client;
 use crate::access::{Credentials, Forwarded, Rights, described_caller};
 use crate::body::Body;
@@ -56,6 +59,7 @@ pub(crate) struct Service {
     pub(crate) relayed_feeds: RelayedFeeds,
     pub(crate) queue: rqlite::Queue,
     pub(crate) streams: Arc<hrana::StreamTable>,
+    pub(crate) lost_pragmas: Arc<hrana::LostPragmas>,
     /// The node's client URL.
     url: HeaderValue,
     pub(crate) memory: Account,
@@ -105,7 +109,7 @@ impl AuthorizedRequest<'_> {
             database: self.database.to_owned(),
             rights: self.permit.rights(),
             user: self.permit.user().cloned(),
-            permit: self.permit.for_request(&head.headers),
+            permit: self.permit.clone(),
             parameters: self.parameters.clone(),
             delivery: head.extensions.get().cloned(),
             attempt: Attempt::of(&head.headers),
@@ -121,12 +125,12 @@ impl Service {
         options: Options,
         browsers: Browsers,
         compatibility: Compatibility,
-    ) -> Self {
+    ) -> Arc<Self> {
         let streams = hrana::StreamTable::new(options.limits.stream, options.limits.streams);
         let url = node.status().url;
         let has_tls = url.starts_with("https://");
         let url = HeaderValue::try_from(url);
-        Self {
+        Arc::new_cyclic(|service| Self {
             guard: OriginGuard::new(browsers, options.allowed_origin.clone(), has_tls),
             url: url.unwrap_or_else(|_| HeaderValue::from_static("")),
             memory: node.memory(),
@@ -139,11 +143,12 @@ impl Service {
             node,
             options,
             relayed_feeds: RelayedFeeds::default(),
-            queue: rqlite::Queue::new(),
+            queue: rqlite::Queue::new(service.clone()),
+            lost_pragmas: Arc::default(),
             streams: Arc::new(streams),
             collector: status_page::Collector::default(),
             requests: Requests::default(),
-        }
+        })
     }
 
     /// Buffers a request body.

@@ -23,7 +23,7 @@ const UNKNOWN: &str = "unknown";
 const NOT_COMMITTED: &str = "none";
 const COMMITTED: &str = "committed";
 
-pub(super) enum Resolved {
+pub(crate) enum Resolved {
     Unknown,
     NotCommitted,
     Committed(Response<Body>),
@@ -117,10 +117,11 @@ impl Service {
                 Ok(mut response) => match response.headers_mut().remove(OUTCOME) {
                     Some(outcome) if outcome == COMMITTED => return Resolved::Committed(response),
                     Some(outcome) if outcome == NOT_COMMITTED => return Resolved::NotCommitted,
-                    _ if response.headers().contains_key(UNDONE) => {}
+                    _ if response.headers().contains_key(UNDONE)
+                        || response.status() == StatusCode::SERVICE_UNAVAILABLE => {}
                     _ => break,
                 },
-                Err(refusal) if refusal.is_undone() || refusal.is_lost() => {}
+                Err(refusal) if refusal.status == StatusCode::SERVICE_UNAVAILABLE => {}
                 Err(_) => break,
             }
             self.pause_after(leader).await;

@@ -13,6 +13,7 @@ use ferrolite_http::{
     Rows, Server, Session, Statement, StatementStats, Status, Upload,
 };
 use ferrolite_memory::Account;
+use ferrolite_wire::outcome::{self, Horizon, Ticket};
 use ferrolite_wire::{ErrorCode, Value};
 use parking_lot::Mutex;
 use tokio::io::{DuplexStream, copy, copy_bidirectional, sink};
@@ -61,6 +62,8 @@ pub struct Mock {
     /// The file that an export returns and an import replaces.
     pub file: Mutex<Vec<u8>>,
     pub statements: Mutex<Vec<StatementStats>>,
+    /// If set, the node accepts tickets. It reports this outcome for each, and the statement `INSERT` succeeds from then on.
+    pub resolution: Mutex<Option<outcome::Outcome>>,
     /// Overrides the default report.
     pub report: Mutex<Option<Tell>>,
 }
@@ -89,6 +92,7 @@ impl Mock {
             login_error: Mutex::default(),
             file: Mutex::default(),
             statements: Mutex::default(),
+            resolution: Mutex::default(),
             report: Mutex::default(),
         })
     }
@@ -380,6 +384,15 @@ impl Node for Mock {
             directory: "/data".to_owned(),
             directory_bytes: 3 << 20,
         }
+    }
+
+    fn horizon(&self) -> Option<Horizon> {
+        self.resolution.lock().is_some().then(Horizon::default)
+    }
+
+    async fn resolve(&self, _: &str, _: Ticket) -> Option<outcome::Outcome> {
+        self.on("INSERT", Outcome::default());
+        self.resolution.lock().clone()
     }
 
     async fn dial(&self, member: u64) -> io::Result<DuplexStream> {

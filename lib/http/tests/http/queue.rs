@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ferrolite_http::Leader;
 use ferrolite_wire::ErrorCode;
+use ferrolite_wire::outcome::{self, Item, Step};
 
 use crate::client::{Client, leading, server};
 use crate::mock::{Mock, Outcome};
@@ -115,4 +116,72 @@ async fn a_batch_that_cannot_be_written() {
         .post("/b/db/execute?queue&wait", r#"["INSERT"]"#)
         .await;
     assert_eq!(node.ran().last().unwrap(), "INSERT");
+}
+
+/// After a lost commit, a batch runs again only if the leader reports that it has not committed.
+#[tokio::test]
+async fn a_batch_is_applied_once() {
+    let mut transcript = Vec::new();
+    let step = Step {
+        sql_bytes: "INSERT".len(),
+        ..Step::default()
+    };
+    Item::End(step).append(&mut transcript, 99);
+    // The outcome, how often the statement runs, and whether the client is told of a success.
+    let cases = [
+        (outcome::Outcome::Committed(transcript.into()), 1, true),
+        (outcome::Outcome::NotCommitted, 2, true),
+        (outcome::Outcome::Unknown, 1, false),
+    ];
+    for is_forwarded in [false, true] {
+        for (resolution, runs, succeeds) in cases.clone() {
+            let (leader, follower) = (Mock::new(1, Leader::Here), Mock::new(2, Leader::At(1)));
+            follower.peers.lock().insert(1, server(&leader));
+            let failure = Some((ErrorCode::IOERR_LEADERSHIP_LOST, "leadership lost"));
+            leader.on(
+                "INSERT",
+                Outcome {
+                    failure,
+                    ..Outcome::default()
+                },
+            );
+            *leader.resolution.lock() = Some(resolution);
+            let server = server(if is_forwarded { &follower } else { &leader });
+            let mut client = Client::of(&server).await;
+            let answer = client.post("/db/execute?queue&wait", r#"["INSERT"]"#).await;
+            assert_eq!(leader.ran(), vec!["INSERT"; runs], "{answer}");
+            assert_eq!(
+                ["error", "unknown"].map(|it| answer.contains(it)),
+                [!succeeds; 2],
+                "{answer}"
+            );
+        }
+    }
+}
+
+/// Requests that cannot share a transaction are sent one by one, so that each has an outcome of its own.
+#[tokio::test(start_paused = true)]
+async fn a_batch_that_rolls_back_is_split() {
+    let (node, mut client) = leading().await;
+    let failure = Some((ErrorCode::CONSTRAINT, "bad"));
+    node.on("INSERT", Outcome::default());
+    node.on(
+        "INSERT bad",
+        Outcome {
+            failure,
+            rolls_back: true,
+            ..Outcome::default()
+        },
+    );
+    client.post("/db/execute?queue", r#"["INSERT bad"]"#).await;
+    number(
+        &client
+            .post("/db/execute?queue&wait", r#"["INSERT","INSERT"]"#)
+            .await,
+    );
+    let alone = ["BEGIN IMMEDIATE", "INSERT", "INSERT", "COMMIT"];
+    assert_eq!(
+        node.ran(),
+        [&["BEGIN IMMEDIATE", "INSERT bad", "INSERT bad"][..], &alone].concat()
+    );
 }

@@ -5,6 +5,7 @@
 
 use ferrolite_sql::Counters;
 use ferrolite_sql_text::lexer::{TokenKind, tokens};
+use ferrolite_sql_text::settings::ForeignKeyActions;
 
 use super::{ClientDatabase, SessionState};
 
@@ -48,6 +49,15 @@ impl ClientDatabase {
             session.sql.set_counters(Counters::default());
         }
         is_clean
+    }
+
+    /// Sets which foreign key actions the current client may run. Unlike the PRAGMA, this leaves the session reusable.
+    pub(crate) fn set_foreign_key_actions(&mut self, actions: ForeignKeyActions) {
+        match &mut self.state {
+            SessionState::Open(session) => session.sql.set_foreign_key_actions(actions),
+            SessionState::Parked(parked) => parked.state.settings.set_foreign_key_actions(actions),
+            SessionState::Away => {}
+        }
     }
 
     /// Whether the client's next statement would certainly run outside a transaction.

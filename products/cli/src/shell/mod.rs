@@ -159,6 +159,8 @@ pub struct ShellOptions {
     pub continue_on_error: bool,
     /// The staleness bound, if stale reads are allowed.
     pub staleness: Option<Staleness>,
+    /// Whether each connection begins with `PRAGMA foreign_keys = ON`. Otherwise ON DELETE actions are refused until the user sets it.
+    pub foreign_keys_on: bool,
 }
 
 impl ShellOptions {
@@ -176,6 +178,7 @@ impl ShellOptions {
             timer: false,
             continue_on_error: false,
             staleness: None,
+            foreign_keys_on: false,
         }
     }
 }

@@ -18,6 +18,7 @@ use ferrolite_client::contract::{
 use ferrolite_client::{
     Builder, Client, DatabaseInfo, ExecResult, Losses, Session, StaleClient, Staleness,
 };
+use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_wire::{ENGINE_RESTARTED, ErrorCode, Value};
 use tokio::time::Instant;
 
@@ -34,6 +35,9 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
 const PROBE_AFTER_IDLE: Duration = Duration::from_millis(500);
 /// The maximum number of attempts per statement.
 const MAX_ATTEMPTS: u32 = 5;
+
+/// The setup of a connection. Scripts for `sqlite3` expect foreign keys to be off, so their actions need `PRAGMA foreign_keys = ON`.
+const REFUSE_ACTIONS: &str = "PRAGMA ferrolite_foreign_key_actions = refuse";
 
 /// A consumer of a statement's result.
 pub trait RowSink: Send {
@@ -102,6 +106,8 @@ pub struct ReconnectingSession {
     /// Keeps all of its clients with one cluster.
     builder: Builder,
     contract: Contract,
+    /// The user's last `PRAGMA foreign_keys` that had an effect. Each new session repeats it.
+    foreign_keys: Option<String>,
     /// The server has reported that its SQL engine failed during the open transaction.
     has_engine_failed: bool,
     /// The SQL that undoes the current batch. It is set until the batch succeeds, so that a cancelled batch is undone
@@ -121,6 +127,12 @@ impl ReconnectingSession {
         Self::connect_with(builder(&target)?, target, notify).await
     }
 
+    /// Like [`connect`](Self::connect), but every connection begins with `PRAGMA foreign_keys = ON`.
+    pub(super) async fn connect_with_actions(target: Target, notify: fn(&str)) -> Result<Self> {
+        let builder = builder(&target)?.connection_setup("PRAGMA foreign_keys = ON");
+        Self::connect_with(builder, target, notify).await
+    }
+
     async fn connect_with(builder: Builder, target: Target, notify: fn(&str)) -> Result<Self> {
         let builder = builder.database(&target.database);
         let source = match target.staleness {
@@ -137,6 +149,7 @@ impl ReconnectingSession {
             server: None,
             builder,
             contract: Contract::new(Owner::Shell),
+            foreign_keys: None,
             has_engine_failed: false,
             undo: None,
             last_used: Instant::now(),
@@ -232,11 +245,16 @@ impl ReconnectingSession {
     /// # Errors
     /// Fails if no server is found. The previous setting then stays in effect.
     pub async fn set_staleness(&mut self, staleness: Option<Staleness>) -> Result<()> {
+        let foreign_keys = self.foreign_keys.clone();
         self.go_to(Target {
             staleness,
             ..self.target()
         })
-        .await
+        .await?;
+        if let Some(pragma) = foreign_keys {
+            self.run(&pragma, &mut Vec::new()).await?;
+        }
+        Ok(())
     }
 
     async fn go_to(&mut self, target: Target) -> Result<()> {
@@ -277,6 +295,10 @@ impl ReconnectingSession {
                 };
                 // The user's SQL means what it means in SQLite's shell.
                 session.disable_checks();
+                if let Some(pragma) = &self.foreign_keys {
+                    let restored = session.execute(pragma, ()).await;
+                    restored.map_err(Error::client("cannot restore PRAGMA foreign_keys"))?;
+                }
                 let address = session.address().to_owned();
                 let mut before = self.server.iter();
                 if before.any(|before| *before != address) {
@@ -384,6 +406,9 @@ impl ReconnectingSession {
             let error = match ran {
                 Ok(done) => {
                     self.contract.succeeded(outline, TransactionState::Unknown);
+                    if !self.in_transaction() && sets_foreign_keys(sql) {
+                        self.foreign_keys = Some(sql.to_owned());
+                    }
                     return Ok(done);
                 }
                 Err(error) if control.is_none() => losses.record(error),
@@ -502,8 +527,16 @@ fn builder(target: &Target) -> Result<Builder> {
     let builder = target.access.builder()?;
     Ok(builder
         .servers(target.servers.iter().cloned())
+        .connection_setup(REFUSE_ACTIONS)
         .answer_timeout(ANSWER_TIMEOUT)
         .retry_deadline(FAILOVER_TIMEOUT))
+}
+
+fn sets_foreign_keys(sql: &str) -> bool {
+    let mut words = Scanner::new(sql).take(5);
+    words.next().is_some_and(|it| it.is("PRAGMA"))
+        && words.any(|it| it.inner().eq_ignore_ascii_case("foreign_keys"))
+        && words.next().is_some_and(|it| it.is_any(&["=", "("]))
 }
 
 fn leader_lost(error: &ferrolite_client::Error) -> bool {

@@ -69,9 +69,15 @@ impl Shell {
         };
         let connecting = async {
             let waiting = probe::report_unreachable_nodes(&options.servers, &options.access);
+            let connect = async {
+                match options.foreign_keys_on {
+                    true => ReconnectingSession::connect_with_actions(target, notify).await,
+                    false => ReconnectingSession::connect(target, notify).await,
+                }
+            };
             tokio::select! {
                 biased;
-                connected = ReconnectingSession::connect(target, notify) => connected,
+                connected = connect => connected,
                 never = waiting => match never {},
             }
         };

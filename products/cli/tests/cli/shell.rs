@@ -25,10 +25,11 @@ fn text_of(request: &Request) -> &str {
     }
 }
 
-/// The statements that a server saw, without the shell's own reads.
+/// The statements that a server saw, without the shell's own reads and its setup.
 fn statements(server: &Server) -> Vec<String> {
     let seen = server.sql().into_iter().map(|(_, sql)| sql);
-    seen.filter(|sql| sql != "SELECT 1").collect()
+    seen.filter(|sql| sql != "SELECT 1" && !sql.starts_with("PRAGMA ferrolite_foreign_key_actions"))
+        .collect()
 }
 
 fn insert(number: usize) -> String {

@@ -97,14 +97,20 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
             Some(_) => "deleted on exit (use --data-dir DIR to keep it)".to_owned(),
             None => format!("in {}", directory.display()),
         };
+        println!("This shell has PRAGMA foreign_keys = ON, so ON DELETE actions run.");
         println!("The data is {place}. To connect from another terminal:");
         println!("  ferrolite shell --servers {}\n", addresses.join(","));
     }
+    // The playground is for trying out SQL, and has no scripts that expect the defaults of sqlite3.
+    let options = ShellOptions {
+        foreign_keys_on: true,
+        ..ShellOptions::new(addresses)
+    };
     let status = tokio::select! {
         biased;
         _ = terminated.recv() => ExitCode::from(128 + 15),
         _ = hung_up.recv() => ExitCode::from(128 + 1),
-        result = shell::run(ShellOptions::new(addresses)) => ferrolite_cli::exit_code(result),
+        result = shell::run(options) => ferrolite_cli::exit_code(result),
     };
     for node in nodes.into_iter().rev() {
         // Stop without a leadership transfer, because the last nodes would have no successor.

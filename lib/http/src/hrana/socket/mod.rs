@@ -38,7 +38,6 @@ use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body
 use self::dispatcher::Dispatcher;
 use crate::body::Body;
 use crate::erased::Caller;
-use crate::permit::CONNECTION_ID;
 use crate::refusal::Refusal;
 use crate::reply;
 use crate::service::{Client, Service};
@@ -104,11 +103,15 @@ pub(crate) fn accept(
     response.extensions_mut().insert(Upgrade {
         version: offered.map_or(1, |(_, version)| version),
         database: database.to_owned(),
-        headers: [AUTHORIZATION, CONNECTION_ID, super::concurrency::HEADER]
-            .into_iter()
-            .filter_map(|name| Some((name.clone(), headers.get(name)?.clone())))
-            .chain([(super::retraction::HEADER, 1.into())])
-            .collect(),
+        headers: [
+            AUTHORIZATION,
+            super::CONNECTION_ID,
+            super::concurrency::HEADER,
+        ]
+        .into_iter()
+        .filter_map(|name| Some((name.clone(), headers.get(name)?.clone())))
+        .chain([(super::retraction::HEADER, 1.into())])
+        .collect(),
         connection: hyper::upgrade::on(&mut request),
     });
     Ok(response)

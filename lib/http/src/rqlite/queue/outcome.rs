@@ -6,10 +6,14 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use ferrolite_memory::{Account, Purpose};
+use ferrolite_wire::{ENGINE_RESTARTED, ErrorCode};
 use http_body_util::BodyExt;
+use hyper::{Response, StatusCode};
 use tokio::sync::oneshot;
 
+use crate::access::unauthorized;
 use crate::body::Body;
+use crate::forward::UNDONE;
 use crate::json::{Error, Reader};
 use crate::memory::{Buffer, Footprint};
 use crate::refusal::Refusal;
@@ -39,8 +43,8 @@ pub(super) struct Outcome {
     has_error: bool,
     /// The error of the whole batch.
     pub(super) error: Option<String>,
-    /// Whether that error can pass. Older leaders do not report that.
-    pub(super) is_transient: Option<bool>,
+    /// Whether that error can pass.
+    is_transient: bool,
 }
 
 impl Outcome {
@@ -51,7 +55,43 @@ impl Outcome {
         }
     }
 
-    pub(super) async fn receive(mut body: Body, account: &Account) -> Result<Self, Refusal> {
+    /// Reads a response. An error that can pass is a refusal with status 503, which is [lost](Refusal::is_lost) if the batch may have committed.
+    pub(super) async fn receive(
+        response: Response<Body>,
+        account: &Account,
+    ) -> Result<Self, Refusal> {
+        let (head, body) = response.into_parts();
+        if head.headers.contains_key(UNDONE) {
+            return Err(Refusal::no_leader());
+        }
+        if head.status == StatusCode::UNAUTHORIZED {
+            return Err(unauthorized());
+        }
+        let refusal = if head.status.is_success() {
+            match Self::read(body, account).await? {
+                Self {
+                    error: Some(error),
+                    is_transient: true,
+                    ..
+                } => Refusal::unavailable(error),
+                outcome => return Ok(outcome),
+            }
+        } else {
+            let text = body.collect().await;
+            let text = text.map_err(|error| Refusal::lost(error.to_string()))?;
+            Refusal::new(head.status, String::from_utf8_lossy(&text.to_bytes()))
+        };
+        let begins = |text| refusal.message.starts_with(text);
+        Err(if begins("leadership lost") || begins(ENGINE_RESTARTED) {
+            Refusal::lost(refusal.message)
+        } else if begins("out of memory") {
+            refusal.with_code(ErrorCode::NOMEM.name())
+        } else {
+            refusal
+        })
+    }
+
+    async fn read(mut body: Body, account: &Account) -> Result<Self, Refusal> {
         let mut whole = Some(Buffer::new(Footprint::new(account, Purpose::Responses)));
         let (mut outcome, mut end) = (Self::default(), Vec::new());
         while let Some(frame) = body.frame().await {
@@ -82,31 +122,24 @@ impl Outcome {
         let object = format!(r#"{{"error":{fields}"#);
         Reader::new(object.as_bytes(), Footprint::default())?.fields(|reader, field| match field {
             "error" => reader.string().map(|it| self.error = Some(it)),
-            "transient" => reader.boolean().map(|it| self.is_transient = Some(it)),
+            "transient" => reader.boolean().map(|it| self.is_transient = it),
             _ => reader.skip(),
         })
     }
 
-    /// Tells the clients whose requests have failed. With `may_have_run`, an earlier attempt may have succeeded.
-    pub(super) fn report(&self, may_have_run: bool, waiters: Vec<Waiter>) {
+    /// Tells the clients whose requests have failed.
+    pub(super) fn report(&self, waiters: Vec<Waiter>) {
         if !self.has_error && self.error.is_none() {
             return;
         }
-        let whole = |error: &str| match may_have_run {
-            true => Failed::Whole(format!(
-                "leadership lost: whether the request took effect is unknown (its retry failed: {error})"
-            )),
-            false => Failed::Whole(error.to_owned()),
-        };
         let waiters: Vec<_> = waiters.into_iter().filter(|it| it.0 > 0).collect();
         let parts = self.json.as_ref().and_then(|it| split(it, &waiters).ok());
         for (nth, (_, client)) in waiters.into_iter().enumerate() {
             let part = parts.as_ref().and_then(|parts| parts.get(nth));
             let failed = match (&self.error, self.json.as_ref().zip(part)) {
                 _ if client.is_closed() => continue,
-                (Some(error), _) => whole(error),
-                (None, Some((_, (_, None)))) => continue,
-                (None, Some((_, (_, Some(error))))) if may_have_run => whole(error),
+                (Some(error), _) => Failed::Whole(error.clone()),
+                (None, Some((_, (_, false)))) => continue,
                 (None, Some((json, (range, _)))) => Failed::Results(json.slice(range.clone())),
                 (None, None) => Failed::Whole(
                     "a queued statement has failed, and the results were too large to keep: whether the request took effect is unknown".to_owned(),
@@ -118,8 +151,8 @@ impl Outcome {
     }
 }
 
-/// The results of one request in the response, and their first error.
-type Part = (Range<usize>, Option<String>);
+/// The results of one request in the response, and whether one is an error.
+type Part = (Range<usize>, bool);
 
 fn split(json: &[u8], waiters: &[Waiter]) -> Result<Vec<Part>, Error> {
     let mut parts: Vec<Part> = Vec::new();
@@ -128,19 +161,19 @@ fn split(json: &[u8], waiters: &[Waiter]) -> Result<Vec<Part>, Error> {
         reader.array(|reader| {
             if left == 0 {
                 left = counts.next().unwrap_or(usize::MAX);
-                parts.push((reader.position()..0, None));
+                parts.push((reader.position()..0, false));
             }
             left -= 1;
-            let (range, error) = parts.last_mut().ok_or(Error::Missing("results"))?;
-            reader.fields(|reader, field| match field {
-                "error" if error.is_none() => reader.string().map(|it| *error = Some(it)),
-                _ => reader.skip(),
+            let (range, has_error) = parts.last_mut().ok_or(Error::Missing("results"))?;
+            reader.fields(|reader, field| {
+                *has_error |= field == "error";
+                reader.skip()
             })?;
             range.end = reader.position();
             Ok(())
         })
     })?;
     // A transaction has no results after its first error.
-    parts.resize(parts.len().max(waiters.len()), (0..0, None));
+    parts.resize(parts.len().max(waiters.len()), (0..0, false));
     Ok(parts)
 }

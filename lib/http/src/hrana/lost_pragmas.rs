@@ -1,0 +1,256 @@
+//! Keeps the child rows of a client whose `PRAGMA foreign_keys = OFF` has ended with its stream.
+//!
+//! As in libSQL, a stream starts with foreign keys on. But many clients give each statement a stream of its own, so a migration loses its
+//! PRAGMA at once. The setting cannot simply outlive its stream, because the next one may be that of another client with the same credentials.
+//!
+//! Such a sender's statements therefore fail where a foreign key action would lose data, until it turns foreign keys on again. So does every
+//! DROP TABLE. Only a DROP TABLE that belongs to the PRAGMA's own client runs without foreign keys, which completes a table rebuild.
+//!
+//! The leader and the node that forwards a request exchange what they know about its sender, so that a change of the leader loses nothing.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::settings::ForeignKeyActions;
+use hyper::HeaderMap;
+use hyper::header::{AUTHORIZATION, HeaderName};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::erased::AnySession;
+use crate::forward::tickets::put;
+use crate::permit::Permit;
+use crate::rqlite::{is_write, sets_foreign_keys};
+
+/// A random number for the client's connection. The node that has the connection adds it to each request.
+pub(crate) const CONNECTION_ID: HeaderName = HeaderName::from_static("x-ferrolite-connection");
+/// The sender's [`LostPragma`], between nodes.
+const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-lost-pragma");
+const MAX_SENDERS: usize = 16_384;
+const MAX_WRITERS: usize = 16;
+
+/// A hash of a database and credentials.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Sender(u64);
+
+/// The connections of a sender whose foreign key actions are refused.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum Scope {
+    #[default]
+    None,
+    /// The one that has sent the PRAGMA.
+    Own,
+    /// A client with a pool may continue on any connection.
+    All,
+}
+
+/// The last PRAGMA that a sender has lost.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct LostPragma {
+    /// Increases with each change, also from one leader to the next.
+    version: u64,
+    scope: Scope,
+    connection: Option<u64>,
+    /// The latest connections that have written since.
+    writers: Vec<u64>,
+}
+
+impl LostPragma {
+    fn is_from(&self, connection: Option<u64>) -> bool {
+        self.scope != Scope::None && connection.is_some() && connection == self.connection
+    }
+
+    fn has_writer(&self, connection: Option<u64>) -> bool {
+        connection.is_some_and(|it| self.writers.contains(&it))
+    }
+
+    fn touch(&mut self) {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let now = u64::try_from(now.as_micros()).unwrap_or_default();
+        self.version = now.max(self.version.saturating_add(1));
+    }
+
+    fn note_write(&mut self, connection: Option<u64>) {
+        if connection.is_some() && !self.has_writer(connection) {
+            self.writers.splice(..0, connection);
+            self.writers.truncate(MAX_WRITERS);
+            self.touch();
+        }
+    }
+
+    /// A connection that has had no part in the migration may be another client's.
+    fn turn_on(&mut self, connection: Option<u64>) {
+        let is_own = self.is_from(connection) || self.has_writer(connection);
+        self.scope = self
+            .scope
+            .min(if is_own { Scope::None } else { Scope::Own });
+        self.writers.clear();
+        self.touch();
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct LostPragmas {
+    hasher: RandomState,
+    senders: Mutex<HashMap<Sender, LostPragma>>,
+}
+
+impl LostPragmas {
+    pub(crate) fn sender(&self, database: &str, permit: &Permit, request: &HeaderMap) -> Sender {
+        let credentials = (permit.user(), request.get(AUTHORIZATION));
+        Sender(self.hasher.hash_one((database, credentials)))
+    }
+
+    /// Writes what this node knows into a message for another node.
+    pub(crate) fn send(&self, sender: Sender, headers: &mut HeaderMap) {
+        headers.remove(HEADER);
+        let known = self.senders.lock().get(&sender).map(serde_json::to_string);
+        if let Some(Ok(json)) = known {
+            put(headers, HEADER, json);
+        }
+    }
+
+    /// Takes what another node knows out of its message.
+    pub(crate) fn receive(&self, sender: Sender, headers: &mut HeaderMap) {
+        let json = headers.remove(HEADER);
+        let other = json.and_then(|it| serde_json::from_slice::<LostPragma>(it.as_bytes()).ok());
+        if let Some(other) = other.filter(|it| it.writers.len() <= MAX_WRITERS) {
+            self.change(sender, |own| {
+                if other.version > own.version {
+                    *own = other;
+                }
+            });
+        }
+    }
+
+    fn change(&self, sender: Sender, change: impl FnOnce(&mut LostPragma)) {
+        let mut senders = self.senders.lock();
+        if senders.len() >= MAX_SENDERS && !senders.contains_key(&sender) {
+            let least = senders.iter().min_by_key(|(_, it)| (it.scope, it.version));
+            let least = least.map(|(sender, _)| *sender);
+            least.and_then(|it| senders.remove(&it));
+        }
+        change(senders.entry(sender).or_default());
+    }
+}
+
+/// The last `PRAGMA foreign_keys` of a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Intent {
+    None,
+    On,
+    Off {
+        /// A write has followed it.
+        is_used: bool,
+        /// It is for the client's connection, and not for one script: no write has followed it in its own request.
+        is_lasting: bool,
+    },
+}
+
+/// The foreign key setting of a stream.
+#[derive(Debug)]
+pub(super) struct ForeignKeys {
+    lost: Arc<LostPragmas>,
+    sender: Sender,
+    connection: Option<u64>,
+    intent: Intent,
+}
+
+impl ForeignKeys {
+    pub(super) fn new(lost: &Arc<LostPragmas>, sender: Sender) -> Self {
+        Self {
+            lost: Arc::clone(lost),
+            sender,
+            connection: None,
+            intent: Intent::None,
+        }
+    }
+
+    pub(super) fn begin_request(&mut self, headers: &HeaderMap) {
+        let id = headers.get(CONNECTION_ID);
+        self.connection = id.and_then(|it| it.to_str().ok()?.parse().ok());
+        if let Intent::Off {
+            is_used: false,
+            is_lasting,
+        } = &mut self.intent
+        {
+            *is_lasting = true;
+        }
+    }
+
+    /// Prepares the session for the first statement of `sql`.
+    pub(super) fn prepare(&mut self, sql: &str, session: &mut AnySession) {
+        let sql = first_statement(sql);
+        let setting = sets_foreign_keys(sql);
+        match (setting, &mut self.intent) {
+            (Some(true), intent) => *intent = Intent::On,
+            (Some(false), intent) => {
+                *intent = Intent::Off {
+                    is_used: false,
+                    is_lasting: false,
+                }
+            }
+            (None, Intent::Off { is_used, .. }) => *is_used = *is_used || is_write(sql),
+            (None, _) => {}
+        }
+        // A PRAGMA inside a transaction has no effect.
+        let has_own_pragma = matches!(self.intent, Intent::Off { .. });
+        let (mut is_refused, mut is_rebuild) = (has_own_pragma, false);
+        if let Some(lost) = self.lost.senders.lock().get_mut(&self.sender) {
+            if setting == Some(true) {
+                lost.turn_on(self.connection);
+            } else if lost.scope != Scope::None {
+                if is_write(sql) {
+                    lost.note_write(self.connection);
+                }
+                is_refused |= lost.scope == Scope::All || lost.is_from(self.connection);
+                is_rebuild =
+                    drops_table(sql) && (has_own_pragma || lost.has_writer(lost.connection));
+            }
+        }
+        session.set_foreign_key_actions(match self.intent {
+            Intent::On => ForeignKeyActions::Run,
+            _ if is_refused => ForeignKeyActions::Refuse,
+            _ => ForeignKeyActions::RefuseInDrop,
+        });
+        if is_rebuild && self.intent != Intent::On {
+            session.skip_foreign_keys();
+        }
+    }
+}
+
+impl Drop for ForeignKeys {
+    fn drop(&mut self) {
+        let scope = match self.intent {
+            Intent::Off { is_used: false, .. } => Scope::All,
+            Intent::Off {
+                is_lasting: true, ..
+            } => Scope::Own,
+            _ => return,
+        };
+        self.lost.change(self.sender, |lost| {
+            if scope >= lost.scope {
+                (lost.scope, lost.connection) = (scope, self.connection);
+                lost.touch();
+            }
+        });
+    }
+}
+
+/// Skips empty statements.
+fn first_statement(sql: &str) -> &str {
+    let first = Scanner::new(sql).find(|it| !it.is(";"));
+    let start = first.map_or(0, |it| it.end() - it.text.len());
+    sql.get(start..).unwrap_or(sql)
+}
+
+fn drops_table(sql: &str) -> bool {
+    let mut words = Scanner::new(sql);
+    ["DROP", "TABLE"]
+        .iter()
+        .all(|word| words.next().is_some_and(|it| it.is(word)))
+}
