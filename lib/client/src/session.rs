@@ -254,7 +254,7 @@ impl Session {
             was_sent,
             is_partly_committed: was_sent && self.is_partly_committed(call, &error),
             server: self.server_state().filter(|_| !error.is_outcome_unknown()),
-            error,
+            error: call.explain(error),
         })
     }
 
@@ -282,7 +282,7 @@ impl Session {
         call.is_sent = false;
         let checks = self.owner != Owner::Unchecked;
         if checks && let Some(sql) = call.unprepared_sql() {
-            check_parameter_count(sql, call.values()).map_err(CallError::NotSent)?;
+            check_parameter_count(sql, call.values().len()).map_err(CallError::NotSent)?;
         }
         // Some PRAGMAs take effect when they are prepared.
         self.has_state |= call.outline().state != SessionState::None;
@@ -297,8 +297,9 @@ impl Session {
                 Ok(prepared) => prepared,
                 Err(failure) => return Ok(failure),
             };
-            if checks && params > call.values() as u64 {
-                check_parameter_count(&sql.text, call.values()).map_err(CallError::NotSent)?;
+            if checks && params > call.values().len() as u64 {
+                check_parameter_count(&sql.text, call.values().len())
+                    .map_err(CallError::NotSent)?;
             }
         }
         let kind = Kind::Statement(self.expectation(call));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ferrolite_wire::outcome::Step;
-use ferrolite_wire::{Request, Response, RowsBatch, Value};
+use ferrolite_wire::{ErrorCode, Request, Response, RowsBatch, Value};
 
 use crate::Error;
 use crate::connection::unexpected;
@@ -109,14 +109,27 @@ impl Call {
         }
     }
 
-    /// The number of values.
-    pub(super) fn values(&self) -> usize {
+    /// Names the cause if the server has not understood a parameter with a NUL.
+    pub(super) fn explain(&self, error: Error) -> Error {
+        let has_nul = |value: &Value| matches!(value, Value::Text(text) if text.contains('\0'));
+        match error {
+            Error::Server {
+                code: ErrorCode::PARSE,
+                ..
+            } if self.values().iter().any(has_nul) => Error::Misuse(
+                "this server cannot receive text with a NUL character; upgrade it, or send a blob",
+            ),
+            other => other,
+        }
+    }
+
+    pub(super) fn values(&self) -> &[Value] {
         match &self.request {
             Request::Exec { params, .. }
             | Request::Query { params, .. }
             | Request::ExecSql { params, .. }
-            | Request::QuerySql { params, .. } => params.len(),
-            _ => 0,
+            | Request::QuerySql { params, .. } => params,
+            _ => &[],
         }
     }
 

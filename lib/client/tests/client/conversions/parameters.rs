@@ -195,3 +195,24 @@ async fn integers_read_as_floats_if_exact() {
     let singles = [0, 5, 6, 7].map(|column| row.get::<f32>(column).ok());
     assert_eq!(singles, [Some(0.0), None, Some(0.1), None]);
 }
+
+/// dqlite and older releases lack counted text.
+#[tokio::test]
+async fn a_server_without_counted_text_is_explained() {
+    use crate::scripted::{Act, Leadership, Server};
+    use ferrolite_wire::{ErrorCode, Request, Response};
+    let server = Server::start(&Leadership::default(), |_, request| {
+        let (code, message) = (ErrorCode::PARSE, "not an error".to_owned());
+        matches!(request, Request::ExecSql { .. })
+            .then(|| vec![Act::Answer(Response::Failure { code, message })])
+    })
+    .await;
+    let client = ferrolite_client::Client::connect([&server.address])
+        .await
+        .unwrap();
+    let error = client
+        .execute("INSERT INTO t VALUES (?)", ("a\0",))
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("text with a NUL"), "{error}");
+}
