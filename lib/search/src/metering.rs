@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 
-use crate::{Result, Store, Value, ValueRef};
+use crate::{Error, Result, Store, Value, ValueRef};
 
 /// The number of bytes or tokens that a loop handles between two charges.
 pub(crate) const STEP: usize = 4096;
@@ -96,33 +96,27 @@ pub(crate) fn owned(store: &dyn Store, value: ValueRef<'_>) -> Result<Value> {
     Ok(value.into())
 }
 
-/// Appends bytes, and replaces invalid UTF-8.
-pub(crate) fn push_lossy(store: &dyn Store, text: &mut String, bytes: &[u8]) -> Result {
-    if let Ok(valid) = str::from_utf8(bytes) {
-        grow(store, text, valid.len())?;
-        text.push_str(valid);
-        return charge_bulk(store, valid.len() / 16);
-    }
-    for chunk in bytes.utf8_chunks() {
-        store.charge(1)?;
-        grow(store, text, chunk.valid().len() + '\u{fffd}'.len_utf8())?;
-        text.push_str(chunk.valid());
-        text.extend(chunk.invalid().first().map(|_| '\u{fffd}'));
-    }
-    Ok(())
+/// Reads bytes as text. Fails if they are not valid UTF-8.
+pub(crate) fn utf8<'a>(store: &dyn Store, bytes: &'a [u8]) -> Result<&'a str> {
+    charge_bulk(store, bytes.len() / 16)?;
+    str::from_utf8(bytes).map_err(|_| {
+        Error::invalid(
+            "a full-text query or excerpt has text that is not valid UTF-8: use the column itself, or convert the blob with hex()",
+        )
+    })
 }
 
-/// Converts bytes to text, and replaces invalid UTF-8.
-pub(crate) fn lossy(store: &dyn Store, bytes: &[u8]) -> Result<String> {
-    let mut text = String::new();
-    push_lossy(store, &mut text, bytes)?;
-    Ok(text)
+/// Returns a term as text, or as a blob if it is not valid UTF-8. A stemmer may have cut one of its characters.
+pub(crate) fn term(store: &dyn Store, bytes: &[u8]) -> Result<Value> {
+    charge_bulk(store, bytes.len() / 16)?;
+    let value = str::from_utf8(bytes).map_or(ValueRef::Blob(bytes), ValueRef::Text);
+    owned(store, value)
 }
 
-/// Converts like [`ValueRef::to_text`]. NULL yields an empty string.
+/// Converts like [`ValueRef::to_text`], but fails for a blob that is not valid UTF-8. NULL yields an empty string.
 pub(crate) fn text<'a>(store: &dyn Store, value: ValueRef<'a>) -> Result<Cow<'a, str>> {
     match value {
-        ValueRef::Blob(bytes) => lossy(store, bytes).map(Cow::Owned),
+        ValueRef::Blob(bytes) => utf8(store, bytes).map(Cow::Borrowed),
         other => Ok(other.to_text().unwrap_or_default()),
     }
 }

@@ -1,5 +1,7 @@
 //! Function arguments, and size checks for values.
 
+use std::borrow::Cow;
+
 use ferrolite_sql_runtime::budget::{admit_memory, check_interrupt, max_value_bytes};
 use limbo_core::{LimboError, Register, Value};
 
@@ -62,6 +64,15 @@ pub(crate) fn text_size(value: &Value) -> usize {
             let replaced = usize::from(!chunk.invalid().is_empty());
             chunk.valid().len() + replaced * char::REPLACEMENT_CHARACTER.len_utf8()
         })),
+    }
+}
+
+/// The bytes of a string or blob, or of a number as text. `None` for NULL.
+pub(crate) fn content(value: &Value) -> Option<Cow<'_, [u8]>> {
+    match value {
+        Value::Null => None,
+        Value::Numeric(_) => Some(value.to_string().into_bytes().into()),
+        Value::Text(_) | Value::Blob(_) => Some(bytes(value).into()),
     }
 }
 

@@ -17,17 +17,18 @@
 use std::panic::Location;
 use std::sync::Arc;
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::instructions::{if_false, numbered};
 use ferrolite_sql_bytecode::native::{self};
-use ferrolite_sql_bytecode::programs::{self, Handle, goto};
+use ferrolite_sql_bytecode::programs::{self, Handle, goto, target};
 use ferrolite_sql_bytecode::{Affinity, CursorType, Insn, PreparedProgram};
 use ferrolite_sql_runtime::budget::admit_value;
 use limbo_core::schema::Table;
+use limbo_core::types::ValueType;
 use limbo_core::{Connection, Func, QueryMode, Value};
 
-use super::arguments::{Arguments, Result, bytes, check_size, checked, sum, text_size};
+use super::arguments::{Arguments, Result, bytes, check_size, checked, sum};
 use super::extensions::vectors;
-use super::invalid_text::{self, Check, Treatment};
+use super::invalid_text::{self, Check};
 use super::table::{self, Admit, Guard, Run};
 use super::{declared_text, json, strings};
 
@@ -63,39 +64,19 @@ pub(crate) fn native(name: &str, run: Run) -> Result<Func> {
     })
 }
 
-#[derive(Debug, Clone, Copy)]
-enum Native {
-    Run(Run),
-    Admit(Admit),
-}
-
-impl Native {
-    fn call(
-        self,
-        connection: &Arc<Connection>,
-        check: Option<Check>,
-        arguments: Span,
-        result: usize,
-    ) -> Result<Insn> {
-        native::call(
-            connection,
-            "ferrolite_guard",
-            arguments,
-            result,
-            move |connection, registers| {
-                let arguments = Arguments::Registers(registers);
-                check.map_or(Ok(()), |check| check.run(arguments))?;
-                match self {
-                    Self::Run(run) => checked(run(connection, arguments)?),
-                    Self::Admit(admit) => admit(arguments).map(|()| Value::Null),
-                }
-            },
-        )
-    }
+/// Returns an instruction that calls a closure with the values in a span.
+fn call(
+    connection: &Arc<Connection>,
+    span: Span,
+    result: usize,
+    run: impl Fn(&Connection, Arguments<'_>) -> Result<Value> + Send + Sync + 'static,
+) -> Result<Insn> {
+    let run = move |it: &Arc<Connection>, registers: &[_]| run(it, Arguments::Registers(registers));
+    native::call(connection, "ferrolite_guard", span, result, run)
 }
 
 /// Consecutive registers: the first, and how many.
-pub(crate) type Span = (usize, usize);
+type Span = (usize, usize);
 
 /// What replaces an instruction.
 enum Change {
@@ -114,26 +95,8 @@ enum Change {
     Convert { run: Run, register: usize },
 }
 
-/// Returns the change of an instruction. Its first call also makes the check of `treatment`.
-fn treated(
-    instruction: &Insn,
-    program: &PreparedProgram,
-    treatment: Option<Treatment>,
-) -> Option<Change> {
-    let is_binary = matches!(treatment, Some(Treatment::Binary));
-    let change = change(instruction, program, is_binary);
-    let Some(Treatment::Checked(_, operands)) = treatment else {
-        return change;
-    };
-    let (before, after) = (None, None);
-    let mut change = change.unwrap_or(Change::Surround { before, after });
-    if let Change::Surround { before, .. } = &mut change {
-        before.get_or_insert(((|_| Ok(())) as Admit, operands));
-    }
-    Some(change)
-}
-
-fn change(instruction: &Insn, program: &PreparedProgram, is_binary: bool) -> Option<Change> {
+/// `is_checked` tells whether the instruction has a [`Check`].
+fn change(instruction: &Insn, program: &PreparedProgram, is_checked: bool) -> Option<Change> {
     let surround = |before, after| Some(Change::Surround { before, after });
     let result = |register: usize| Some((check_result as Admit, (register, 1)));
     match *instruction {
@@ -143,11 +106,9 @@ fn change(instruction: &Insn, program: &PreparedProgram, is_binary: bool) -> Opt
         }),
         Insn::Concat { lhs, rhs, dest } => Some(Change::Swap {
             // The operands are the two ends of the span.
-            run: match (lhs <= rhs, is_binary) {
-                (true, false) => join_ends::<false, false>,
-                (false, false) => join_ends::<true, false>,
-                (true, true) => join_ends::<false, true>,
-                (false, true) => join_ends::<true, true>,
+            run: match lhs <= rhs {
+                true => |_, it| strings::join(it.get(0), it.get(it.len() - 1)),
+                false => |_, it| strings::join(it.get(it.len() - 1), it.get(0)),
             },
             arguments: (lhs.min(rhs), lhs.abs_diff(rhs) + 1),
             result: dest,
@@ -155,7 +116,11 @@ fn change(instruction: &Insn, program: &PreparedProgram, is_binary: bool) -> Opt
         Insn::Cast {
             reg,
             affinity: Affinity::Text,
-        } => surround(Some((admit_cast, (reg, 1))), None),
+        } => Some(Change::Swap {
+            run: strings::cast_to_text,
+            arguments: (reg, 1),
+            result: reg,
+        }),
         Insn::Function {
             start_reg,
             dest,
@@ -170,7 +135,7 @@ fn change(instruction: &Insn, program: &PreparedProgram, is_binary: bool) -> Opt
                 }
                 // In a nested statement the engine resolves names without the dialect.
                 Guard::Replaced(run, ..) | Guard::Volatile(run, ..)
-                    if !matches!(func.func, Func::Dialect(_) | Func::External(_)) =>
+                    if is_checked || !matches!(func.func, Func::Dialect(_) | Func::External(_)) =>
                 {
                     run
                 }
@@ -210,24 +175,6 @@ fn change(instruction: &Insn, program: &PreparedProgram, is_binary: bool) -> Opt
         } if reads_json(program, cursor_id) => {
             surround(Some((json::admit_selected, (args_reg, arg_count))), None)
         }
-        // Ferrolite's own function needs neither of the following.
-        Insn::VColumn { cursor_id, .. }
-            if json_table(program, cursor_id)
-                .is_some_and(|it| it.get_name() == json::each::NAME) =>
-        {
-            None
-        }
-        Insn::VColumn {
-            cursor_id,
-            column: 0,
-            dest,
-        } if reads_json(program, cursor_id) => Some(Change::Convert {
-            run: json::unescape_key,
-            register: dest,
-        }),
-        Insn::VColumn {
-            cursor_id, dest, ..
-        } if reads_json(program, cursor_id) => surround(None, result(dest)),
         _ => None,
     }
 }
@@ -238,43 +185,12 @@ fn accumulates(aggregate: &str) -> bool {
 
 /// Whether a cursor belongs to `json_each()` or `json_tree()`. The other table-valued functions return numbers or parts of the schema.
 pub(crate) fn reads_json(program: &PreparedProgram, cursor: usize) -> bool {
-    json_table(program, cursor).is_some()
-}
-
-pub(crate) fn json_table(program: &PreparedProgram, cursor: usize) -> Option<Table> {
-    let CursorType::VirtualTable(table) = programs::cursor(program, cursor)? else {
-        return None;
+    let Some(CursorType::VirtualTable(table)) = programs::cursor(program, cursor) else {
+        return false;
     };
     let table = Table::Virtual(Arc::clone(table));
-    (table.get_name().starts_with("json")
-        && ferrolite_sql_runtime::virtual_tables::of(&table).is_none())
-    .then_some(table)
-}
-
-/// Returns the operands at the two ends of a span. With `REVERSED`, the left one is last.
-pub(crate) fn operands<const REVERSED: bool>(arguments: Arguments<'_>) -> [&Value; 2] {
-    let last = arguments.len().saturating_sub(1);
-    let order = if REVERSED { [last, 0] } else { [0, last] };
-    order.map(|index| arguments.get(index))
-}
-
-fn join_ends<const REVERSED: bool, const BINARY: bool>(
-    _: &Connection,
-    arguments: Arguments<'_>,
-) -> Result<Value> {
-    let [left, right] = operands::<REVERSED>(arguments);
-    match BINARY {
-        true => strings::join_bytes(left, right),
-        false => strings::join(left, right),
-    }
-}
-
-/// Only a blob grows when it is cast to text.
-fn admit_cast(arguments: Arguments<'_>) -> Result {
-    match arguments.get(0) {
-        blob @ Value::Blob(_) => admit_value(text_size(blob)),
-        _ => Ok(()),
-    }
+    table.get_name().starts_with("json")
+        && ferrolite_sql_runtime::virtual_tables::of(&table).is_none()
 }
 
 fn check_result(arguments: Arguments<'_>) -> Result {
@@ -303,62 +219,103 @@ fn admit_accumulated(arguments: Arguments<'_>) -> Result {
 }
 
 fn needs_changes(program: &PreparedProgram) -> bool {
-    programs::instructions(program).any(|instruction| change(instruction, program, false).is_some())
-        || invalid_text::treatments(program)
-            .iter()
-            .any(Option::is_some)
+    programs::instructions(program)
+        .any(|it| change(it, program, false).is_some() || invalid_text::may_compute(it))
 }
 
 fn patch(program: &mut PreparedProgram, connection: &Arc<Connection>) -> Result {
     json::hidden_columns::edit(program)?;
+    json::reals::edit(program, connection)?;
     let scratch = programs::allocate(program, 1);
     let writes_schema = declared_text::writes_schema(program);
-    let treatments = invalid_text::treatments(program);
+    let checks = invalid_text::checks(program);
     let changes = numbered(program).filter_map(|(address, instruction)| {
-        let treatment = treatments.get(address).copied().flatten();
-        let change = treated(instruction, program, treatment)?;
-        let is_kept = writes_schema
-            && matches!(change, Change::Convert { .. })
-            && !matches!(instruction, Insn::VColumn { .. });
-        (!is_kept).then_some((address, change, treatment))
+        let check = checks.get(address).copied().flatten();
+        let (before, after) = (None, None);
+        let change = change(instruction, program, check.is_some())
+            .or_else(|| check.map(|_| Change::Surround { before, after }))?;
+        let is_kept = writes_schema && matches!(change, Change::Convert { .. });
+        (!is_kept).then_some((address, change, check.unwrap_or_default()))
     });
-    for (address, change, treatment) in changes.collect::<Vec<_>>() {
-        let check = match treatment {
-            Some(Treatment::Checked(check, _)) => Some(check),
-            _ => None,
-        };
-        let (before, after) = match change {
+    for (address, change, check) in changes.collect::<Vec<_>>() {
+        match change {
             Change::Swap {
                 run,
                 arguments,
                 result,
             } => {
-                let call = Native::Run(run).call(connection, check, arguments, result)?;
+                let call = call(connection, arguments, result, move |connection, it| {
+                    check.always.map_or(Ok(()), |check| check(it))?;
+                    let result = checked(run(connection, it)?)?;
+                    let check = check.if_result.filter(|(test, _)| test(&result));
+                    check.map_or(Ok(()), |(_, check)| check(it))?;
+                    Ok(result)
+                })?;
                 programs::replace(program, address, call)?;
-                continue;
             }
-            Change::Convert { run, register } => (
-                None,
-                Some(Native::Run(run).call(connection, None, (register, 1), register)),
-            ),
+            Change::Convert { run, register } => {
+                let run = move |connection: &_, it: Arguments<'_>| checked(run(connection, it)?);
+                let call = call(connection, (register, 1), register, run)?;
+                let moved = programs::divert(program, address)?;
+                programs::append(program, [moved, call, goto(address + 1)]);
+            }
             Change::Surround { before, after } => {
-                let call = |(admit, span), check| {
-                    Native::Admit(admit).call(connection, check, span, scratch)
-                };
-                (
-                    before.map(|it| call(it, check)),
-                    after.map(|it| call(it, None)),
-                )
+                surround(
+                    program,
+                    connection,
+                    address,
+                    [before, after],
+                    check,
+                    scratch,
+                )?;
             }
-        };
-        let moved = programs::replace(program, address, goto(programs::len(program)))?;
-        let block = [
-            before.transpose()?,
-            Some(moved),
-            after.transpose()?,
-            Some(goto(address + 1)),
-        ];
-        programs::append(program, block.into_iter().flatten());
+        }
     }
+    Ok(())
+}
+
+/// Moves an instruction between its checks.
+fn surround(
+    program: &mut PreparedProgram,
+    connection: &Arc<Connection>,
+    address: usize,
+    [before, after]: [Option<(Admit, Span)>; 2],
+    check: Check,
+    scratch: usize,
+) -> Result {
+    let admit = |span: Span, first: Option<Admit>, second: Admit| {
+        call(connection, span, scratch, move |_, it| {
+            first.map_or(Ok(()), |first| first(it))?;
+            second(it).map(|()| Value::Null)
+        })
+    };
+    let moved = programs::divert(program, address)?;
+    for (reg, check) in check.if_blob.into_iter().flatten() {
+        // The second also jumps for an integer.
+        let target_pc = target(programs::len(program) + 3);
+        let skips = [ValueType::Text, ValueType::Float].map(|value_type| Insn::IsType {
+            reg,
+            target_pc,
+            value_type,
+        });
+        programs::append(program, skips);
+        programs::append(program, [admit((reg, 1), None, check)?]);
+    }
+    if let Some((run, span)) = before {
+        programs::append(program, [admit(span, check.always, run)?]);
+    }
+    programs::append(program, [moved]);
+    if let Some((run, span)) = after {
+        let call = call(connection, span, scratch, move |_, it| {
+            let is_suspect = check.if_result.is_some_and(|(test, _)| test(it.get(0)));
+            run(it).map(|()| Value::from_i64(is_suspect.into()))
+        })?;
+        programs::append(program, [call]);
+    }
+    if let Some(((_, check), (_, operands))) = check.if_result.zip(before) {
+        let skip = if_false(scratch, target(address + 1));
+        programs::append(program, [skip, admit(operands, None, check)?]);
+    }
+    programs::append(program, [goto(address + 1)]);
     Ok(())
 }

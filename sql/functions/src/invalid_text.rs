@@ -1,27 +1,25 @@
-//! A write fails where SQLite would compute text that is not valid UTF-8.
+//! A statement fails where SQLite would compute text that is not valid UTF-8, unless it needs only the bytes of that text.
 //!
 //! ```sql
-//! INSERT INTO t VALUES (hex(CAST(x'ff' AS TEXT)), char(55296), printf('%.1s', 'é'))
+//! SELECT length(CAST(x'ff' AS TEXT)), char(55296), printf('%.1s', 'é')
 //! ```
 //!
-//! The engine's strings are always UTF-8, so it replaces or drops those bytes. The statement fails at the conversion, whether
-//! the result would be stored, converted further or compared. A conversion is allowed only if its [use](uses) cannot tell the
-//! difference. Queries are not checked. The exception is `||`, whose result is [stored] as a blob with SQLite's bytes.
+//! The engine's strings are always UTF-8, so it would replace or drop bytes, and different values would become equal.
+//! `||`, CAST and the functions that [keep bytes](uses::keeps_bytes) return such text as a blob instead, and fail if its
+//! [use](uses) could tell the difference. All other conversions fail if their result is used at all.
 
-mod stored;
 mod uses;
 
+use std::borrow::Cow;
 use std::cell::Cell;
 
-use ferrolite_sql_bytecode::instructions::is_called;
-use ferrolite_sql_bytecode::{Affinity, Insn, PreparedProgram, programs};
+use ferrolite_sql_bytecode::{Insn, PreparedProgram, programs};
 use limbo_core::{LimboError, Value};
 
 use super::arguments::{Arguments, Result, bytes};
 use super::json::{is_valid_document, subtype, surrogates};
 use super::table::Admit;
 use super::{like, printf};
-use crate::guards::{Span, json_table, operands};
 use uses::{Use, Uses};
 
 thread_local! {
@@ -44,109 +42,80 @@ impl Drop for Scope {
     }
 }
 
-/// A check of the operands of an instruction.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Check(Admit);
-
-impl Check {
-    pub(crate) fn run(self, arguments: Arguments<'_>) -> Result {
-        match IS_CHECKED.get() {
-            true => self.0(arguments),
-            false => Ok(()),
-        }
-    }
+/// The checks of an instruction's operands. They fail only within a [`Scope`] that enables them.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Check {
+    /// For every call.
+    pub(crate) always: Option<Admit>,
+    /// For a call whose result passes the test, which is cheaper than the check.
+    pub(crate) if_result: Option<(fn(&Value) -> bool, Admit)>,
+    /// For each of the first operands, if it is a blob. It costs other values no call.
+    pub(crate) if_blob: [Option<(usize, Admit)>; 2],
 }
 
-/// How an instruction that may compute invalid text is treated.
-#[derive(Clone, Copy)]
-pub(crate) enum Treatment {
-    Checked(Check, Span),
-    /// A concatenation of which only the bytes are used or stored, so that it can return a blob.
-    Binary,
-}
-
-/// Returns the treatment of each instruction of a program, or nothing if none needs any.
-pub(crate) fn treatments(program: &PreparedProgram) -> Vec<Option<Treatment>> {
-    // A query that is compiled during a write is a part of it.
-    let may_store = !program.readonly || is_called(program) || IS_CHECKED.get();
-    let is_concat = |it: &Insn| matches!(it, Insn::Concat { .. });
-    let is_needed = match may_store {
-        true => programs::instructions(program).any(|it| check(it, program).is_some()),
-        false => {
-            programs::instructions(program).any(is_concat)
-                && programs::instructions(program).any(uses::reads_bytes)
-        }
-    };
-    if !is_needed {
+/// Returns the check of each instruction of a program, or nothing if none needs any.
+pub(crate) fn checks(program: &PreparedProgram) -> Vec<Option<Check>> {
+    if !programs::instructions(program).any(may_compute) {
         return Vec::new();
     }
     let uses = Uses::of(program);
-    let stored = stored::Stored::of(program, &uses);
-    let treatment = |(address, instruction)| match uses.of_result(program, address) {
-        used if used.is_bytes() && is_concat(instruction) => Some(Treatment::Binary),
-        Use::Harmless | Use::HarmlessBytes => None,
-        Use::Match if uses::keeps_characters(instruction) => None,
-        _ if !may_store => None,
-        _ if stored.is_in_row(instruction) => Some(Treatment::Binary),
-        _ if stored.is_passed_on(instruction) => check(instruction, program)
-            .map(|(_, span)| Treatment::Checked(Check(check_mixed_concat), span)),
-        _ => check(instruction, program).map(|(run, span)| Treatment::Checked(Check(run), span)),
+    let needed = |(address, instruction): (usize, &Insn)| {
+        let check = check(instruction)?;
+        let is_allowed = match uses.of_result(program, address) {
+            Use::None => true,
+            Use::Bytes => uses::keeps_bytes(instruction),
+            Use::Returned | Use::Stored => matches!(instruction, Insn::Concat { .. }),
+            Use::Any => false,
+        };
+        (!is_allowed).then_some(check)
     };
-    programs::instructions(program)
-        .enumerate()
-        .map(treatment)
-        .collect()
+    let instructions = programs::instructions(program);
+    instructions.enumerate().map(needed).collect()
 }
 
-fn check(instruction: &Insn, program: &PreparedProgram) -> Option<(Admit, Span)> {
-    let ends = |first: usize, last: usize| (first.min(last), first.abs_diff(last) + 1);
-    Some(match *instruction {
-        Insn::Cast {
-            reg,
-            affinity: Affinity::Text,
-        } => (check_blobs, (reg, 1)),
-        Insn::Concat { lhs, rhs, .. } if lhs <= rhs => (check_concat::<false>, ends(lhs, rhs)),
-        Insn::Concat { lhs, rhs, .. } => (check_concat::<true>, ends(lhs, rhs)),
-        Insn::Function {
-            start_reg,
-            ref func,
-            ..
-        } => (
-            of_function(&func.func.to_string())?,
-            (start_reg, func.arg_count),
-        ),
-        Insn::AggStep { ref data } => match data.func.as_str() {
-            "group_concat" | "string_agg" => (check_ends, ends(data.col, data.delimiter)),
-            "json_group_object" | "jsonb_group_object" => (check_blobs, (data.col, 1)),
-            _ => return None,
-        },
-        Insn::VFilter {
-            cursor_id,
-            args_reg,
-            arg_count,
-            ..
-        } => {
-            let check = match json_table(program, cursor_id)?.get_name().ends_with("each") {
-                true => check_selected::<1>,
-                false => check_selected::<{ usize::MAX }>,
-            };
-            (check, (args_reg, arg_count))
-        }
-        _ => return None,
-    })
+/// Whether an instruction may compute invalid text.
+pub(crate) fn may_compute(instruction: &Insn) -> bool {
+    check(instruction).is_some()
 }
 
 #[rustfmt::skip]
-fn of_function(name: &str) -> Option<Admit> {
-    Some(match name {
-        "btrim" | "concat" | "concat_ws" | "lower" | "lpad" | "ltrim" | "repeat" | "replace" | "reverse" | "rpad" | "rtrim"
-        | "strftime" | "string_reverse" | "trim" | "unicode" | "unistr" | "upper" | subtype::CAST_TO_TEXT => check_blobs,
-        "char" | "chr" => check_code_points,
-        "format" | "printf" => check_format,
-        "glob" | "like" | like::FUNCTION => check_pattern,
-        "->>" | "json_extract" | "jsonb_extract" => check_selected::<0>,
-        "json_array_length" | "json_error_position" | "json_type" | "json_valid" => return None,
-        _ if name == "->" || name.starts_with("json") => check_documents,
+fn check(instruction: &Insn) -> Option<Check> {
+    let always = |check: Admit| Check { always: Some(check), ..Check::default() };
+    let if_blob = |if_blob| Check { if_blob, ..Check::default() };
+    let blob = |register: usize| Some((register, check_blobs as Admit));
+    let document = |register: usize| Some((register, check_documents as Admit));
+    let json = |always: Option<Admit>| Check { always, if_result: Some((has_replacement, check_documents)), ..Check::default() };
+    Some(match *instruction {
+        _ if uses::keeps_bytes(instruction) => {
+            let refuse: Admit = match instruction {
+                Insn::Concat { .. } => |_| refuse_if(true, "|| joins binary data; write CAST(a || b AS BLOB), or use a and b separately"),
+                _ => |_| refuse_blob(true),
+            };
+            Check { if_result: Some((|it| matches!(it, Value::Blob(_)), refuse)), ..Check::default() }
+        }
+        Insn::Function { start_reg, ref func, .. } => match func.func.to_string().as_str() {
+            "btrim" | "concat" | "concat_ws" | "lpad" | "ltrim" | "regexp" | "repeat" | "replace" | "reverse" | "rpad" | "rtrim"
+            | "strftime" | "string_reverse" | "trim" | "unicode" | "unistr" => always(check_blobs),
+            "unhex" if func.arg_count > 1 => always(check_blobs),
+            "char" | "chr" => always(check_code_points),
+            "format" | "printf" => always(check_format),
+            "glob" | "like" => always(check_pattern),
+            like::FUNCTION => if_blob([Some((start_reg, check_pattern)), blob(start_reg + 2).filter(|_| func.arg_count > 2)]),
+            subtype::CAST_TO_TEXT => if_blob([blob(start_reg), None]),
+            "json_error_position" | "json_valid" => return None,
+            "json_array_length" | "json_type" => always(check_paths),
+            "->>" | "json_extract" | "jsonb_extract" => json(Some(check_selected)),
+            "->" => json(Some(check_paths)),
+            "json_pretty" => json(Some(|it| refuse_blob(is_binary(it.get(1))))),
+            name if name.starts_with("json") => json(None),
+            _ => return None,
+        },
+        Insn::AggStep { ref data } => if_blob(match data.func.as_str() {
+            "group_concat" | "string_agg" => [blob(data.col), blob(data.delimiter)],
+            "json_group_object" | "jsonb_group_object" => [blob(data.col), document(data.delimiter)],
+            "json_group_array" | "jsonb_group_array" => [document(data.col), None],
+            _ => return None,
+        }),
         _ => return None,
     })
 }
@@ -156,16 +125,49 @@ pub(crate) fn is_binary(value: &Value) -> bool {
     matches!(value, Value::Blob(bytes) if str::from_utf8(bytes).is_err())
 }
 
-fn refuse_if(is_invalid: bool, cause: &str) -> Result {
-    match is_invalid {
+/// Returns bytes as text, or as a blob if they are not valid UTF-8.
+pub(crate) fn text_or_blob(bytes: Vec<u8>) -> Value {
+    String::from_utf8(bytes).map_or_else(|it| Value::Blob(it.into_bytes()), Value::build_text)
+}
+
+/// Returns the characters that LIKE and GLOB see in a value. As in SQLite, a first byte takes all continuation bytes after it.
+pub(crate) fn characters(value: &Value) -> Option<Cow<'_, str>> {
+    if !is_binary(value) {
+        return value.cast_text_ref();
+    }
+    let sequences = bytes(value).chunk_by({
+        let mut first = None;
+        move |previous, next| {
+            let continues = *first.get_or_insert(*previous) >= 0xc0 && next & 0xc0 == 0x80;
+            first = first.filter(|_| continues);
+            continues
+        }
+    });
+    let decoded = sequences
+        .filter_map(<[u8]>::split_first)
+        .map(|(first, rest)| {
+            if *first < 0xc0 {
+                return char::from(*first);
+            }
+            let high = u32::from(*first) & (0x7f >> first.leading_ones());
+            match (rest.iter()).fold(high, |code, next| code << 6 | u32::from(next & 0x3f)) {
+                ..0x80 | 0xd800..0xe000 | 0xfffe | 0xffff => char::REPLACEMENT_CHARACTER,
+                code => char::from_u32(code).unwrap_or(char::MAX),
+            }
+        });
+    Some(decoded.collect())
+}
+
+pub(crate) fn refuse_if(is_invalid: bool, cause: &str) -> Result {
+    match is_invalid && IS_CHECKED.get() {
         true => Err(LimboError::ParseError(format!(
-            "a write cannot use text that is not valid UTF-8: {cause}"
+            "the statement computes text that is not valid UTF-8: {cause}"
         ))),
         false => Ok(()),
     }
 }
 
-fn refuse_blob(is_invalid: bool) -> Result {
+pub(crate) fn refuse_blob(is_invalid: bool) -> Result {
     refuse_if(
         is_invalid,
         "a blob is converted to text; use it as a blob, or convert it with hex()",
@@ -176,40 +178,9 @@ fn check_blobs(arguments: Arguments<'_>) -> Result {
     refuse_blob(arguments.iter().any(is_binary))
 }
 
-fn check_ends(arguments: Arguments<'_>) -> Result {
-    refuse_blob(operands::<false>(arguments).into_iter().any(is_binary))
-}
-
-fn check_concat<const REVERSED: bool>(arguments: Arguments<'_>) -> Result {
-    let is_invalid = match operands::<REVERSED>(arguments) {
-        [Value::Null, _] | [_, Value::Null] => false,
-        // The second blob may complete the last character of the first.
-        [Value::Blob(left), Value::Blob(right)] => match str::from_utf8(left) {
-            Ok(_) => str::from_utf8(right).is_err(),
-            Err(error) => {
-                let rest = left.get(error.valid_up_to()..).unwrap_or_default();
-                error.error_len().is_some() || str::from_utf8(&[rest, right].concat()).is_err()
-            }
-        },
-        [left, right] => is_binary(left) || is_binary(right),
-    };
-    refuse_if(
-        is_invalid,
-        "|| converts blobs to text; write CAST(a || b AS BLOB)",
-    )
-}
-
-/// Two blobs are joined to the same bytes in every statement.
-fn check_mixed_concat(arguments: Arguments<'_>) -> Result {
-    match operands::<false>(arguments) {
-        [Value::Blob(_), Value::Blob(_)] => Ok(()),
-        _ => check_concat::<false>(arguments),
-    }
-}
-
 fn check_code_points(arguments: Arguments<'_>) -> Result {
     let is_surrogate = |it: &Value| {
-        let number = it.exec_cast("INTEGER").ok().and_then(|it| it.as_int());
+        let number = (it.as_int()).or_else(|| it.exec_cast("INTEGER").ok()?.as_int());
         matches!(number, Some(0xd800..0xe000))
     };
     refuse_if(
@@ -221,7 +192,7 @@ fn check_code_points(arguments: Arguments<'_>) -> Result {
 fn check_format(arguments: Arguments<'_>) -> Result {
     check_blobs(arguments)?;
     let format = arguments.get(0).cast_text_ref().unwrap_or_default();
-    if !format.contains('.') || arguments.iter().all(|it| bytes(it).is_ascii()) {
+    if !format.contains('.') || arguments.iter().skip(1).all(|it| bytes(it).is_ascii()) {
         return Ok(());
     }
     let values: Vec<_> = arguments.iter().skip(1).cloned().collect();
@@ -231,16 +202,18 @@ fn check_format(arguments: Arguments<'_>) -> Result {
     )
 }
 
-/// Whether a pattern matches regardless of how many characters the invalid bytes become, and which.
-fn is_plain_pattern(pattern: &[u8]) -> bool {
-    pattern.is_ascii() && !pattern.iter().any(|it| matches!(it, b'_' | b'?' | b'['))
-}
-
+/// The matched value may be any [characters].
 fn check_pattern(arguments: Arguments<'_>) -> Result {
     refuse_if(
-        arguments.iter().any(is_binary) && !is_plain_pattern(bytes(arguments.get(0))),
-        "a blob can only be matched with ASCII characters and % or *; use instr(), or match its hex()",
+        is_binary(arguments.get(0)) || is_binary(arguments.get(2)),
+        "a pattern is binary data; use instr(), or match the hex() of both operands",
     )
+}
+
+/// Whether the result of a JSON function has U+FFFD, which the engine writes in place of invalid bytes.
+fn has_replacement(result: &Value) -> bool {
+    let bytes = bytes(result);
+    memchr::memchr_iter(0xef, bytes).any(|at| bytes.get(at + 1..at + 3) == Some(&[0xbf, 0xbd]))
 }
 
 fn check_documents(arguments: Arguments<'_>) -> Result {
@@ -251,13 +224,20 @@ fn check_documents(arguments: Arguments<'_>) -> Result {
     )
 }
 
-/// Checks a function that returns the strings within `DEPTH` levels of a path as text. Several paths yield JSON instead.
-fn check_selected<const DEPTH: usize>(arguments: Arguments<'_>) -> Result {
-    check_documents(arguments)?;
-    let root = Value::build_text("$");
-    let path = arguments.optional(1).unwrap_or(&root);
-    refuse_if(
-        arguments.len() <= 2 && surrogates::selects(arguments.get(0), path, DEPTH),
-        "a JSON string has an unpaired surrogate; select it with -> to keep its escapes",
-    )
+/// Checks the lookup of the paths that follow a document.
+fn check_paths(arguments: Arguments<'_>) -> Result {
+    check_lookup(arguments, false)
+}
+
+/// Checks a function that returns the string at a path as text. Several paths yield JSON instead.
+fn check_selected(arguments: Arguments<'_>) -> Result {
+    check_lookup(arguments, arguments.len() == 2)
+}
+
+fn check_lookup(arguments: Arguments<'_>, returns_text: bool) -> Result {
+    let document = arguments.get(0);
+    arguments.iter().skip(1).try_for_each(|path| {
+        refuse_blob(is_binary(path))?;
+        surrogates::check_lookup(document, path, returns_text)
+    })
 }

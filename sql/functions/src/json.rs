@@ -8,9 +8,12 @@ pub mod each;
 mod edit;
 pub(crate) mod hidden_columns;
 mod path;
+pub(crate) mod reals;
 pub mod subtype;
 pub(crate) mod surrogates;
 mod valid;
+
+use std::borrow::Cow;
 
 use ferrolite_sql_runtime::budget::{admit_value, max_value_bytes};
 use limbo_core::json::{self, Conv, JsonCacheCell};
@@ -19,6 +22,7 @@ use limbo_core::{Connection, Numeric, Value};
 
 use super::arguments::{Arguments, Result, account, admit_scratch, bytes, sum};
 use binary::Node;
+use reals::exact;
 
 pub(crate) use binary::is_valid_document;
 pub(crate) use edit::{BINARY, Mode, TEXT, patch, remove, write};
@@ -57,13 +61,41 @@ fn embedded_size(value: &Value) -> usize {
     }
 }
 
-/// Admits `json_array()`, `json_object()` and `json_quote()`.
-pub(crate) fn admit_text(arguments: Arguments<'_>) -> Result {
-    admit_value(sum(arguments.iter().map(embedded_size)))
+pub(crate) fn array<const JSONB: bool>(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_embedded::<JSONB>(arguments)?;
+    let values: Vec<_> = arguments.iter().map(exact).collect();
+    let values = values.iter().map(|it| &**it);
+    match JSONB {
+        true => json::jsonb_array(values),
+        false => json::json_array(values),
+    }
 }
 
-/// Admits `jsonb_array()` and `jsonb_object()`.
-pub(crate) fn admit_binary(arguments: Arguments<'_>) -> Result {
+pub(crate) fn object<const JSONB: bool>(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_embedded::<JSONB>(arguments)?;
+    // A label that is a number must remain an error.
+    let members = arguments.iter().enumerate().map(|(nth, it)| match nth % 2 {
+        0 => Cow::Borrowed(it),
+        _ => exact(it),
+    });
+    let members: Vec<_> = members.collect();
+    let members = members.iter().map(|it| &**it);
+    match JSONB {
+        true => json::jsonb_object(members),
+        false => json::json_object(members),
+    }
+}
+
+pub(crate) fn quote(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_embedded::<TEXT>(arguments)?;
+    json::json_quote(&*exact(arguments.get(0)))
+}
+
+/// Admits a document that consists of the arguments.
+fn admit_embedded<const JSONB: bool>(arguments: Arguments<'_>) -> Result {
+    if !JSONB {
+        return admit_value(sum(arguments.iter().map(embedded_size)));
+    }
     let is_parsed =
         |value: &&Value| matches!(value, Value::Text(_)) && plain_string(value).is_none();
     let size = |value| bytes(value).len();
@@ -146,25 +178,13 @@ pub(crate) fn admit_extract<const JSONB: bool>(arguments: Arguments<'_>) -> Resu
     Ok(())
 }
 
-/// Resolves the escapes in the `key` column of `json_tree()`. The engine resolves only `\"`.
-pub(crate) fn unescape_key(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    let key = arguments.get(0);
-    if !bytes(key).contains(&b'\\') {
-        return Ok(key.clone());
-    }
-    // A key that comes from the root path may have a backslash that begins no escape.
-    let unescaped = binary::unescape(bytes(key)).ok();
-    let unescaped = unescaped.and_then(|key| String::from_utf8(key).ok());
-    Ok(unescaped.map_or_else(|| key.clone(), Value::build_text))
-}
-
 pub(crate) fn pretty(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     let document = arguments.get(0);
     if matches!(document, Value::Null) {
         return Ok(Value::Null);
     }
     let indent = arguments.get(1).cast_text_ref().unwrap_or("    ".into());
-    let document = json::convert_dbtype_to_raw_jsonb(document, Conv::Strict)?;
+    let document = json::convert_dbtype_to_raw_jsonb(&exact(document), Conv::Strict)?;
     let indents = count_indents(&document)?;
     admit_value(sum([
         indents.saturating_mul(indent.len()),

@@ -9,6 +9,7 @@
 
 use limbo_core::{LimboError, Value};
 
+use super::invalid_text::characters;
 use super::{Case, MAX_PATTERN_BYTES, Pattern, refuse};
 
 /// The name of the case-sensitive function.
@@ -16,10 +17,7 @@ pub const FUNCTION: &str = "ferrolite_like";
 
 /// Executes the function. Its arguments are the pattern, the string, and an optional escape character.
 pub(crate) fn run(arguments: &[Value]) -> std::result::Result<Value, LimboError> {
-    let texts: Vec<Option<String>> = arguments
-        .iter()
-        .map(|value| (!matches!(value, Value::Null)).then(|| value.to_string()))
-        .collect();
+    let texts: Vec<_> = arguments.iter().map(characters).collect();
     let (pattern, text, escape) = match texts.as_slice() {
         [Some(pattern), Some(text)] => (pattern, text, None),
         [Some(pattern), Some(text), Some(escape)] => {

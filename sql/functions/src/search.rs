@@ -9,8 +9,8 @@ use std::collections::HashSet;
 
 use limbo_core::{Connection, LimboError, Value};
 
-use super::arguments::{Arguments, Result, account, before_nul, bytes};
-use super::invalid_text::is_binary;
+use super::arguments::{Arguments, Result, account, before_nul, bytes, content};
+use super::invalid_text::{characters, is_binary, text_or_blob};
 use super::pattern::{Case, MAX_PATTERN_BYTES, Pattern};
 use super::refuse;
 
@@ -28,8 +28,7 @@ fn is_long(arguments: Arguments<'_>) -> bool {
 }
 
 pub(crate) fn like(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    let [Some(pattern), Some(text)] = [0, 1].map(|index| arguments.get(index).cast_text_ref())
-    else {
+    let [Some(pattern), Some(text)] = [0, 1].map(|index| characters(arguments.get(index))) else {
         return Ok(Value::Null);
     };
     let escape = match arguments.optional(2).map(Value::cast_text_ref) {
@@ -51,8 +50,7 @@ pub(crate) fn glob(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     if arguments.len() != 2 {
         return refuse("wrong number of arguments to function GLOB()");
     }
-    let [Some(pattern), Some(text)] = [0, 1].map(|index| arguments.get(index).cast_text_ref())
-    else {
+    let [Some(pattern), Some(text)] = [0, 1].map(|index| characters(arguments.get(index))) else {
         return Ok(Value::Null);
     };
     let matches = if is_long(arguments) && pattern.len() <= MAX_PATTERN_BYTES {
@@ -72,11 +70,14 @@ pub(crate) fn instr(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
             position(haystack, needle, |_| true)
         }
         // SQLite counts characters as if both were valid text.
-        (haystack @ Value::Blob(_), needle @ Value::Text(_))
-        | (haystack @ Value::Text(_), needle @ Value::Blob(_))
-            if arguments.iter().any(is_binary) && !bytes(needle).is_empty() =>
+        (haystack @ Value::Blob(_), needle @ (Value::Text(_) | Value::Numeric(_)))
+        | (haystack @ (Value::Text(_) | Value::Numeric(_)), needle @ Value::Blob(_))
+            if arguments.iter().any(is_binary) =>
         {
-            position(bytes(haystack), bytes(needle), |byte| byte & 0xc0 != 0x80)
+            match [haystack, needle].map(|it| content(it).unwrap_or_default()) {
+                [_, needle] if needle.is_empty() => Ok(Value::from_i64(1)),
+                [haystack, needle] => position(&haystack, &needle, |byte| byte & 0xc0 != 0x80),
+            }
         }
         // The search in strings is linear.
         (haystack, needle) => Ok(haystack.exec_instr(needle)),
@@ -103,34 +104,34 @@ fn position(haystack: &[u8], needle: &[u8], is_start: fn(u8) -> bool) -> Result<
     Ok(Value::from_i64(0))
 }
 
-pub(crate) fn trim(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    Ok(trimmed(arguments, Value::exec_trim, |text, set| {
-        text.trim_matches(|character| set.contains(&character))
-    }))
-}
-
-pub(crate) fn ltrim(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    Ok(trimmed(arguments, Value::exec_ltrim, |text, set| {
-        text.trim_start_matches(|character| set.contains(&character))
-    }))
-}
-
-pub(crate) fn rtrim(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    Ok(trimmed(arguments, Value::exec_rtrim, |text, set| {
-        text.trim_end_matches(|character| set.contains(&character))
-    }))
-}
-
-fn trimmed(
+/// `trim()`, `ltrim()` and `rtrim()`, which remove characters from the `START`, the `END` or both.
+pub(crate) fn trim<const START: bool, const END: bool>(
+    _: &Connection,
     arguments: Arguments<'_>,
-    by_engine: fn(&Value, Option<&Value>) -> Value,
-    by_set: for<'a> fn(&'a str, &HashSet<char>) -> &'a str,
-) -> Value {
-    if !is_long(arguments) {
-        return by_engine(arguments.get(0), arguments.optional(1));
+) -> Result<Value> {
+    let (value, characters) = (arguments.get(0), arguments.optional(1));
+    if let (Value::Blob(blob), None) = (value, characters) {
+        let mut rest = blob.as_slice();
+        while START && let [b' ', after @ ..] = rest {
+            rest = after;
+        }
+        while END && let [before @ .., b' '] = rest {
+            rest = before;
+        }
+        return Ok(text_or_blob(rest.to_vec()));
     }
-    let text = arguments.get(0).cast_text_ref().unwrap_or_default();
-    Value::build_text(by_set(&text, &character_set(arguments.get(1))).to_owned())
+    if !is_long(arguments) {
+        return Ok(match (START, END) {
+            (true, true) => value.exec_trim(characters),
+            (true, false) => value.exec_ltrim(characters),
+            (false, _) => value.exec_rtrim(characters),
+        });
+    }
+    let (text, set) = (value.cast_text_ref(), character_set(arguments.get(1)));
+    let text = text.unwrap_or_default();
+    let text = text.trim_start_matches(|it| START && set.contains(&it));
+    let text = text.trim_end_matches(|it| END && set.contains(&it));
+    Ok(Value::build_text(text.to_owned()))
 }
 
 fn character_set(value: &Value) -> HashSet<char> {

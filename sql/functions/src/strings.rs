@@ -4,8 +4,9 @@ use ferrolite_sql_runtime::budget::admit_value;
 use limbo_core::functions::string::{exec_lpad, exec_repeat, exec_rpad};
 use limbo_core::{Connection, Numeric, Value};
 
-use super::arguments::{Arguments, Result, bytes, sum, text_size};
-use super::invalid_text::is_binary;
+use super::arguments::{Arguments, Result, bytes, content, sum, text_size};
+use super::invalid_text::text_or_blob;
+use super::json::reals;
 use super::printf;
 
 /// A length or count as the engine reads it. Negative numbers and anything that is not a number count as 0.
@@ -108,7 +109,8 @@ pub(crate) fn hex(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
 
 pub(crate) fn quote(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     admit_value(quoted_size(arguments.get(0)))?;
-    Ok(arguments.get(0).exec_quote())
+    let real = reals::text(arguments.get(0));
+    Ok(real.map_or_else(|| arguments.get(0).exec_quote(), Value::build_text))
 }
 
 pub(crate) fn unistr_quote(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
@@ -123,7 +125,7 @@ pub(crate) fn unistr_quote(_: &Connection, arguments: Arguments<'_>) -> Result<V
         size = sum([size, "unistr()".len(), sum(escapes)]);
     }
     admit_value(size)?;
-    Ok(value.exec_unistr_quote())
+    Ok(reals::text(value).map_or_else(|| value.exec_unistr_quote(), Value::build_text))
 }
 
 fn before_nul(value: &Value) -> impl Iterator<Item = u8> {
@@ -140,14 +142,46 @@ fn quoted_size(value: &Value) -> usize {
     }
 }
 
+/// `CAST(… AS TEXT)`.
+pub(crate) fn cast_to_text(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    mapped(arguments.get(0), <[u8]>::to_vec, str::to_owned)
+}
+
 pub(crate) fn lower(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    admit_text(arguments)?;
-    Ok(arguments.get(0).exec_lower().unwrap_or(Value::Null))
+    mapped(
+        arguments.get(0),
+        <[u8]>::to_ascii_lowercase,
+        str::to_ascii_lowercase,
+    )
 }
 
 pub(crate) fn upper(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    admit_text(arguments)?;
-    Ok(arguments.get(0).exec_upper().unwrap_or(Value::Null))
+    mapped(
+        arguments.get(0),
+        <[u8]>::to_ascii_uppercase,
+        str::to_ascii_uppercase,
+    )
+}
+
+/// Returns text of the same length as a value, or a blob if that is not valid UTF-8.
+fn mapped(value: &Value, blob: fn(&[u8]) -> Vec<u8>, text: fn(&str) -> String) -> Result<Value> {
+    admit_value(bytes(value).len())?;
+    Ok(match value {
+        Value::Blob(bytes) => text_or_blob(blob(bytes)),
+        _ => (value.cast_text_ref()).map_or(Value::Null, |it| Value::build_text(text(&it))),
+    })
+}
+
+pub(crate) fn char(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    Ok(Value::exec_char(arguments.iter()))
+}
+
+pub(crate) fn unicode(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    let text = arguments.get(0).cast_text_ref();
+    let first = text
+        .and_then(|it| it.chars().next())
+        .filter(|it| *it != '\0');
+    Ok(first.map_or(Value::Null, |it| Value::from_i64(u32::from(it).into())))
 }
 
 /// Admits a result as long as the first argument is as a string.
@@ -176,29 +210,17 @@ pub(crate) fn concat_ws(_: &Connection, arguments: Arguments<'_>) -> Result<Valu
     Ok(Value::build_text(parts.join(&*separator)))
 }
 
-/// The `||` operator. Two blobs give a string, unless their bytes are not valid UTF-8.
+/// The `||` operator. The result is a blob if it is not valid UTF-8.
 pub(crate) fn join(left: &Value, right: &Value) -> Result<Value> {
-    admit_value(match (left, right) {
-        (Value::Null, _) | (_, Value::Null) => 0,
-        (Value::Blob(left), Value::Blob(right)) => sum([left.len(), right.len()]),
-        _ => sum([left, right].map(size_unless_number)),
-    })?;
-    Ok(match left.exec_concat(right)? {
-        Value::Blob(joined) => match str::from_utf8(&joined) {
-            Ok(text) => Value::build_text(text.to_owned()),
-            Err(_) => Value::Blob(joined),
-        },
-        joined => joined,
-    })
-}
-
-/// The `||` operator where only the bytes of its result are used. They are SQLite's even if they are not valid UTF-8.
-pub(crate) fn join_bytes(left: &Value, right: &Value) -> Result<Value> {
-    if !is_binary(left) && !is_binary(right) {
-        return join(left, right);
+    if matches!(left, Value::Null) || matches!(right, Value::Null) {
+        return Ok(Value::Null);
     }
     admit_value(sum([left, right].map(|it| bytes(it).len())))?;
-    join(&left.exec_cast("BLOB")?, &right.exec_cast("BLOB")?)
+    if !matches!(left, Value::Blob(_)) && !matches!(right, Value::Blob(_)) {
+        return left.exec_concat(right);
+    }
+    let parts = [left, right].map(|it| content(it).unwrap_or_default());
+    Ok(text_or_blob(parts.concat()))
 }
 
 /// Numbers are not formatted twice. The check of the result covers their few bytes.

@@ -64,7 +64,7 @@ fn until_nul(text: &[u8]) -> &[u8] {
 }
 
 fn text_value(store: &dyn Store, bytes: &[u8]) -> Result<Value> {
-    metering::lossy(store, bytes).map(Value::Text)
+    metering::owned(store, ValueRef::Text(metering::utf8(store, bytes)?))
 }
 
 /// Reads a row of `%_docsize` or `%_stat` as `length` numbers. Older versions of SQLite wrote fewer totals.

@@ -65,7 +65,7 @@ impl Cursor for Tokens {
             store,
             self.input.split_at(start).1,
             |token, range| {
-                self.token = text_value(store, token)?;
+                self.token = metering::term(store, token)?;
                 self.range = start + range.start..start + range.end;
                 self.count += 1;
                 Ok(false)

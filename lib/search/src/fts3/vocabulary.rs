@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::index::Terms;
 use super::index::doclist::decode_positions;
 use super::query::Frequency;
-use super::{Fts3, logic_error, text_value};
+use super::{Fts3, logic_error};
 use crate::definition::unquote;
 use crate::listing::{Source, listing};
 use crate::{
@@ -128,7 +128,7 @@ impl Cursor for TermRows {
             return Ok(Value::Null);
         };
         Ok(match column {
-            0 => text_value(store, self.terms.term())?,
+            0 => metering::term(store, self.terms.term())?,
             1 => name.clone(),
             2 => Value::Integer(frequency.rows.cast_signed()),
             3 => Value::Integer(frequency.hits.cast_signed()),

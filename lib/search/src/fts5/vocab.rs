@@ -190,7 +190,7 @@ impl Cursor for VocabCursor {
         let options = &self.table.options;
         let record = self.records.last().copied().unwrap_or_default();
         Ok(match (self.kind, column) {
-            (_, 0) => Value::Text(metering::lossy(store, &self.term)?),
+            (_, 0) => metering::term(store, &self.term)?,
             (Kind::Row | Kind::Instance, 1) | (Kind::Column, 2) => Value::Integer(record.doc),
             (Kind::Column, 1) | (Kind::Instance, 2) => match options.fields.get(record.column) {
                 Some(field) if options.detail != Detail::None => Value::Text(field.name.clone()),

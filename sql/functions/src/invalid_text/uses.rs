@@ -1,82 +1,63 @@
 //! Finds out what a program does with the result of an instruction.
 //!
-//! The analysis ignores the order of instructions: a register has the uses of all that read it. An unknown reader is [`Use::Any`].
+//! The analysis ignores the order of instructions: a register has the greatest use of all that read it.
 
 use std::collections::BTreeMap;
 
-use ferrolite_sql_bytecode::instructions::{is_called, numbered};
-use ferrolite_sql_bytecode::programs;
-use ferrolite_sql_bytecode::programs::at;
+use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::programs::{self, at};
 use ferrolite_sql_bytecode::verifier::Operands;
-use ferrolite_sql_bytecode::{Affinity, Insn, PreparedProgram};
+use ferrolite_sql_bytecode::{Affinity, CollationSeq, Insn, PreparedProgram};
 
-use super::is_plain_pattern;
-use crate::json::subtype::CAST_TO_TEXT;
 use crate::like;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Use {
-    /// At most, it is returned to the client, or is the key of an index entry that is removed. Rows that an earlier release
-    /// stored thus remain deletable.
-    Harmless,
-    /// It is compared with an ASCII literal, which gives the same result if its invalid bytes are replaced.
-    Match,
-    /// Only its bytes are read, by `hex()` or a CAST to BLOB.
+    /// At most, it is the key of an index entry that is removed. Rows that an earlier release stored thus remain deletable.
+    None,
+    /// Text and a blob with the same bytes have the same effect.
     Bytes,
-    /// Both [`Bytes`](Self::Bytes) and [`Harmless`](Self::Harmless).
-    HarmlessBytes,
+    /// It is a column of the result.
+    Returned,
+    /// The reader is unknown, or treats text and blobs differently.
     Any,
+    /// It is a column of a row. Constraints and indexes must then see what is stored, whatever its type.
+    Stored,
 }
 
-impl Use {
-    fn and(self, other: Self) -> Self {
-        match (self, other) {
-            (Self::Harmless, it) | (it, Self::Harmless) => it,
-            _ if self == other => self,
-            _ if self.is_bytes() && other.is_bytes() => Self::Bytes,
-            _ => Self::Any,
-        }
-    }
-
-    /// The use of a value from whose bytes a result with this use is computed.
-    fn of_bytes(self) -> Self {
-        match self {
-            Self::Harmless | Self::HarmlessBytes => Self::HarmlessBytes,
-            _ => Self::Bytes,
-        }
-    }
-
-    pub(super) fn is_bytes(self) -> bool {
-        matches!(self, Self::Bytes | Self::HarmlessBytes)
-    }
-
-    /// The use of an operand from which a result with this use is computed.
-    fn of_operand(self, keeps_characters: bool) -> Self {
-        match self {
-            Self::Harmless | Self::HarmlessBytes => Self::Harmless,
-            Self::Match if keeps_characters => self,
-            _ => Self::Any,
-        }
-    }
+pub(super) struct Uses {
+    registers: Vec<Use>,
+    /// Whether a register holds text or a parameter, so that a blob in it is no stored value.
+    is_text: Vec<bool>,
+    /// The sorters and ephemeral tables, by the register of the records that they receive.
+    buffers: BTreeMap<usize, Buffer>,
 }
 
-/// The use of each register.
-pub(super) struct Uses(Vec<Use>);
+#[derive(Clone, Default)]
+struct Buffer {
+    /// How many fields it is sorted by.
+    keys: usize,
+    /// The fields that are read, each with the register that receives it.
+    fields: Vec<(usize, usize)>,
+}
 
 impl Uses {
     pub(super) fn of(program: &PreparedProgram) -> Self {
         let operands = Operands::of(program);
-        let (literals, buffers) = (literals(program, &operands), buffers(program));
-        let mut uses = Self(vec![Use::Harmless; programs::registers(program)]);
+        let mut uses = Self {
+            registers: vec![Use::None; programs::registers(program)],
+            is_text: texts(program, &operands),
+            buffers: buffers(program),
+        };
         // Most values are read after they are written, so few passes are needed.
         let mut has_changed = true;
         while std::mem::take(&mut has_changed) {
-            for (address, _) in numbered(program).rev() {
+            for (address, instruction) in numbered(program).rev() {
                 for register in operands.read_at(address) {
-                    let added = uses.by_reader(program, address, register, &literals, &buffers);
-                    if let Some(known) = uses.0.get_mut(register) {
-                        has_changed |= known.and(added) != *known;
-                        *known = known.and(added);
+                    let added = uses.by_reader(program, address, instruction, register);
+                    if let Some(known) = uses.registers.get_mut(register).filter(|it| **it < added)
+                    {
+                        (*known, has_changed) = (added, true);
                     }
                 }
             }
@@ -84,178 +65,168 @@ impl Uses {
         uses
     }
 
-    pub(super) fn of_register(&self, register: usize) -> Use {
-        self.0.get(register).copied().unwrap_or(Use::Any)
+    fn of_register(&self, register: usize) -> Use {
+        self.registers.get(register).copied().unwrap_or(Use::Any)
     }
 
     pub(super) fn of_result(&self, program: &PreparedProgram, address: usize) -> Use {
-        match at(program, address) {
-            Some(
-                &(Insn::Concat { dest, .. }
-                | Insn::Function { dest, .. }
-                | Insn::Cast { reg: dest, .. }),
-            ) => {
-                // A cast replaces the value in its register, so later readers do not see it.
-                match at(program, address + 1) {
-                    Some(&Insn::Cast {
-                        reg,
-                        affinity: Affinity::Blob,
-                    }) if reg == dest => self.of_register(dest).of_bytes(),
-                    _ => self.of_register(dest),
+        let Some(
+            &(Insn::Concat { dest, .. }
+            | Insn::Function { dest, .. }
+            | Insn::Cast { reg: dest, .. }),
+        ) = at(program, address)
+        else {
+            return Use::Any;
+        };
+        // A CAST to BLOB replaces the value in its register, so later readers do not see it.
+        let mut next = address + 1;
+        loop {
+            let jump = match at(program, next) {
+                Some(&Insn::Cast { reg, affinity }) if reg == dest => match affinity {
+                    Affinity::Blob => return self.of_register(dest).min(Use::Bytes),
+                    _ => Some(next + 1),
+                },
+                Some(&Insn::NotNull { reg, target_pc }) if reg == dest => {
+                    programs::address(target_pc)
                 }
+                Some(&Insn::Goto { target_pc }) => programs::address(target_pc),
+                _ => None,
+            };
+            match jump {
+                Some(later) if later > next => next = later,
+                _ => return self.of_register(dest),
             }
-            _ => Use::Any,
         }
     }
 
     /// The use that the instruction at `address` makes of a register.
-    fn by_reader(
-        &self,
-        program: &PreparedProgram,
-        address: usize,
-        register: usize,
-        literals: &[Option<&str>],
-        buffers: &BTreeMap<usize, Vec<usize>>,
-    ) -> Use {
-        let Some(instruction) = at(program, address) else {
-            return Use::Any;
+    #[rustfmt::skip]
+    fn by_reader(&self, program: &PreparedProgram, address: usize, reader: &Insn, register: usize) -> Use {
+        let is_text = |register: usize| self.is_text.get(register) == Some(&true);
+        let computed = |used: Use| match self.of_result(program, address) {
+            Use::None => Use::None,
+            _ => used,
         };
-        let literal = |register: usize| literals.get(register).copied().flatten();
-        let match_if = |is_safe| if is_safe { Use::Match } else { Use::Any };
-        let result = self.of_result(program, address);
-        match *instruction {
+        match *reader {
             // An affinity leaves the value in its register, and changes no string that has invalid bytes.
-            Insn::IdxDelete { .. }
-            | Insn::Affinity { .. }
-            | Insn::IsNull { .. }
-            | Insn::NotNull { .. }
-            | Insn::ZeroOrNull { .. } => Use::Harmless,
-            // The rows of a query may be part of a write.
-            Insn::ResultRow { .. } if !program.readonly || is_called(program) => Use::Harmless,
-            Insn::MakeRecord { dest_reg, .. } => {
-                self.of_register(dest_reg as usize).of_operand(false)
-            }
-            Insn::Insert {
-                cursor, record_reg, ..
-            } if register == record_reg => {
-                let is_harmless = |it: &usize| self.of_register(*it) == Use::Harmless;
-                match buffers
-                    .get(&cursor)
-                    .is_some_and(|it| it.iter().all(is_harmless))
-                {
-                    true => Use::Harmless,
-                    false => Use::Any,
-                }
-            }
-            Insn::Copy {
-                src_reg, dst_reg, ..
-            } => self.of_register(dst_reg + (register - src_reg)),
-            Insn::Eq { lhs, rhs, .. } | Insn::Ne { lhs, rhs, .. } => {
-                let other = literal(if register == lhs { rhs } else { lhs });
-                match_if(other.is_some_and(str::is_ascii))
-            }
-            Insn::Function {
-                start_reg,
-                ref func,
-                ..
-            } if matches!(
-                func.func.to_string().as_str(),
-                "like" | "glob" | like::FUNCTION
-            ) =>
-            {
-                match_if(literal(start_reg).is_some_and(|it| is_plain_pattern(it.as_bytes())))
-            }
-            Insn::Concat { .. } if result.is_bytes() => result,
-            Insn::Function { .. } if reads_bytes(instruction) => result.of_bytes(),
-            Insn::Concat { .. } | Insn::Function { .. } | Insn::Cast { .. } => {
-                result.of_operand(keeps_characters(instruction))
-            }
+            Insn::IdxDelete { .. } | Insn::Affinity { .. } | Insn::Cast { affinity: Affinity::Text | Affinity::Blob, .. } => Use::None,
+            Insn::IsNull { .. } | Insn::NotNull { .. } | Insn::ZeroOrNull { .. } | Insn::IsType { .. } => Use::None,
+            Insn::AggStep { ref data } if data.func.as_str() == "count" => Use::Bytes,
+            Insn::ResultRow { .. } => Use::Returned,
+            Insn::Copy { src_reg, dst_reg, .. } => self.of_register(dst_reg + (register - src_reg)),
+            Insn::MakeRecord { start_reg, dest_reg, .. } => self.of_field(dest_reg as usize, register - start_reg as usize),
+            Insn::Insert { record_reg, .. } if register == record_reg => Use::Stored,
+            // A trigger receives the values of a row.
+            Insn::Program { .. } => Use::Stored,
+            Insn::Eq { lhs, rhs, collation: CollationSeq::Binary, .. } | Insn::Ne { lhs, rhs, collation: CollationSeq::Binary, .. }
+                if is_text(lhs) && is_text(rhs) => Use::Bytes,
+            Insn::HashDistinct { ref data }
+                if is_text(register) && data.collations.get(register - data.key_start_reg) == Some(&CollationSeq::Binary) => Use::Bytes,
+            Insn::Concat { .. } | Insn::Function { .. } if keeps_bytes(reader) || reads_bytes(reader) => computed(Use::Bytes),
+            Insn::Function { .. } | Insn::Cast { .. } => computed(Use::Any),
             _ => Use::Any,
         }
     }
+
+    fn of_field(&self, record: usize, position: usize) -> Use {
+        let Some(buffer) = self.buffers.get(&record) else {
+            return self.of_register(record);
+        };
+        let read = buffer.fields.iter().filter(|(field, _)| *field == position);
+        let uses = read.map(|(_, register)| self.of_register(*register));
+        let sorted = (position < buffer.keys).then_some(Use::Any);
+        uses.chain(sorted).max().unwrap_or(Use::None)
+    }
 }
 
-/// Returns the cursors of ephemeral tables, such as the one for RETURNING, with the registers that receive their columns.
-fn buffers(program: &PreparedProgram) -> BTreeMap<usize, Vec<usize>> {
-    let opened = programs::instructions(program).filter_map(|it| match *it {
-        Insn::OpenEphemeral {
-            cursor_id,
-            is_table: true,
-        } => Some((cursor_id, Vec::new())),
-        _ => None,
-    });
-    let mut buffers: BTreeMap<_, _> = opened.collect();
+#[rustfmt::skip]
+fn buffers(program: &PreparedProgram) -> BTreeMap<usize, Buffer> {
+    let (mut by_cursor, mut aliases) = (BTreeMap::<usize, Buffer>::new(), BTreeMap::new());
     for instruction in programs::instructions(program) {
-        let (cursor, first, count) = match *instruction {
-            Insn::Column {
-                cursor_id, dest, ..
-            }
-            | Insn::RowData { cursor_id, dest } => (cursor_id, dest, 1),
-            Insn::ColumnRange {
-                cursor_id,
-                dest,
-                ref defaults,
-                ..
-            } => (cursor_id, dest, defaults.len()),
-            Insn::OpenDup {
-                new_cursor_id,
-                original_cursor_id,
-            } => {
-                buffers.remove(&new_cursor_id);
-                buffers.remove(&original_cursor_id);
+        match *instruction {
+            Insn::OpenEphemeral { cursor_id, is_table: true } => drop(by_cursor.entry(cursor_id).or_default()),
+            Insn::SorterOpen { ref data } => by_cursor.entry(data.cursor_id).or_default().keys = data.order_collations_nulls.len(),
+            Insn::OpenDup { new_cursor_id: alias, original_cursor_id: cursor_id }
+            | Insn::SorterData { pseudo_cursor: alias, cursor_id, .. } => drop(aliases.insert(alias, cursor_id)),
+            _ => {}
+        }
+    }
+    let original = |cursor: usize| aliases.get(&cursor).copied().unwrap_or(cursor);
+    for instruction in programs::instructions(program) {
+        let (cursor, field, dest, count) = match *instruction {
+            Insn::Column { cursor_id, column, dest, .. } => (cursor_id, column, dest, 1),
+            Insn::ColumnRange { cursor_id, start_column, dest, ref defaults } => (cursor_id, start_column, dest, defaults.len()),
+            // Its records move on as they are, and count as stored.
+            Insn::RowData { cursor_id, .. } => {
+                by_cursor.remove(&original(cursor_id));
                 continue;
             }
             _ => continue,
         };
-        if let Some(registers) = buffers.get_mut(&cursor) {
-            registers.extend(first..first + count);
+        if let Some(buffer) = by_cursor.get_mut(&original(cursor)) {
+            buffer.fields.extend((field..).zip(dest..dest + count));
+        }
+    }
+    let mut buffers = BTreeMap::<usize, Buffer>::new();
+    for instruction in programs::instructions(program) {
+        if let Insn::Insert { cursor, record_reg, .. } | Insn::SorterInsert { cursor_id: cursor, record_reg } = *instruction
+            && let Some(buffer) = by_cursor.get(&original(cursor))
+        {
+            let merged = buffers.entry(record_reg).or_default();
+            merged.keys = merged.keys.max(buffer.keys);
+            merged.fields.extend(&buffer.fields);
         }
     }
     buffers
 }
 
-/// Returns, for each register, the string if it holds nothing but that.
-fn literals<'p>(program: &'p PreparedProgram, operands: &Operands) -> Vec<Option<&'p str>> {
-    let mut writers = vec![0_usize; programs::registers(program)];
-    for register in numbered(program).flat_map(|(address, _)| operands.written_at(address)) {
-        writers
-            .get_mut(register)
-            .into_iter()
-            .for_each(|it| *it += 1);
-    }
-    let mut literals = vec![None; programs::registers(program)];
-    for (_, instruction) in numbered(program) {
-        if let Insn::String8 { value, dest } = instruction
-            && let Some(literal) = literals
-                .get_mut(*dest)
-                .filter(|_| writers.get(*dest) == Some(&1))
-        {
-            *literal = Some(value.as_str());
+/// Returns, for each register, whether only literals, parameters and conversions to text write it.
+fn texts(program: &PreparedProgram, operands: &Operands) -> Vec<bool> {
+    let mut is_text = vec![true; programs::registers(program)];
+    for (address, instruction) in numbered(program) {
+        let writes_text = matches!(
+            instruction,
+            Insn::String8 { .. } | Insn::Variable { .. } | Insn::Null { .. }
+        );
+        if !writes_text && !keeps_bytes(instruction) {
+            for register in operands.written_at(address) {
+                is_text
+                    .get_mut(register)
+                    .into_iter()
+                    .for_each(|it| *it = false);
+            }
         }
     }
-    literals
-}
-
-/// Whether an instruction treats a string and a blob with the same bytes alike.
-pub(super) fn reads_bytes(instruction: &Insn) -> bool {
-    match instruction {
-        Insn::Cast { affinity, .. } => *affinity == Affinity::Blob,
-        Insn::Function { func, .. } => func.func.to_string() == "hex",
-        _ => false,
+    // A CAST replaces whatever has been written.
+    for instruction in programs::instructions(program) {
+        if let Insn::Cast { reg, affinity } = *instruction
+            && let Some(is_text) = is_text.get_mut(reg)
+        {
+            *is_text = affinity == Affinity::Text;
+        }
     }
+    is_text
 }
 
-/// Whether the result of an instruction differs from SQLite's only in characters that are not ASCII, if its operands do.
-pub(super) fn keeps_characters(instruction: &Insn) -> bool {
+/// Whether a function treats a string and a blob with the same bytes alike.
+#[rustfmt::skip]
+fn reads_bytes(instruction: &Insn) -> bool {
+    matches!(instruction, Insn::Function { func, .. } if matches!(
+        func.func.to_string().as_str(),
+        "base64_encode" | "glob" | "hex" | "like" | like::FUNCTION | "md5" | "octet_length" | "sha1" | "sha224" | "sha256" | "sha384" | "sha512"
+    ))
+}
+
+/// Whether an instruction returns a blob with SQLite's bytes in place of invalid text.
+pub(super) fn keeps_bytes(instruction: &Insn) -> bool {
     match instruction {
         Insn::Concat { .. } => true,
         Insn::Cast { affinity, .. } => *affinity == Affinity::Text,
         Insn::Function { func, .. } => {
-            let name = func.func.to_string();
             func.arg_count == 1
                 && matches!(
-                    name.as_str(),
-                    "lower" | "upper" | "trim" | "ltrim" | "rtrim" | CAST_TO_TEXT
+                    func.func.to_string().as_str(),
+                    "btrim" | "lower" | "ltrim" | "rtrim" | "trim" | "upper"
                 )
         }
         _ => false,

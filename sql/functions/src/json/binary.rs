@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use limbo_core::{LimboError, Value, json};
 
 use crate::arguments::{Result, sum};
+use crate::invalid_text::refuse_blob;
 
 pub(super) const NULL: u8 = 0;
 pub(super) const TRUE: u8 = 1;
@@ -16,7 +17,7 @@ pub(super) const FLOAT_JSON5: u8 = 6;
 /// A string that needs no escapes.
 pub(super) const TEXT: u8 = 7;
 /// A string with the escapes of JSON.
-const TEXT_JSON: u8 = 8;
+pub(super) const TEXT_JSON: u8 = 8;
 /// A string with the escapes of JSON5.
 pub(super) const TEXT_JSON5: u8 = 9;
 /// A string without escapes, which may need some in JSON text.
@@ -107,6 +108,8 @@ impl Node {
 
 /// Resolves the escapes of JSON5, which include those of JSON.
 pub(super) fn unescape(string: &[u8]) -> Result<Vec<u8>> {
+    super::surrogates::check(string)?;
+    refuse_blob(str::from_utf8(string).is_err())?;
     let node = document(TEXT_JSON5, string)?;
     let node = json::convert_dbtype_to_jsonb(Value::Blob(node), json::Conv::Strict)?;
     Ok(node.scalar_string_value()?.into_bytes())

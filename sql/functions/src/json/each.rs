@@ -1,5 +1,7 @@
-//! `json_each()`, in place of the engine's, which builds every column of every row whether or not it is read.
+//! `json_each()` and `json_tree()`, in place of the engine's, which build every column of every row whether or not it is
+//! read, and reject some paths.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -10,35 +12,47 @@ use parking_lot::RwLock;
 use turso_ext::{ConstraintInfo, IndexInfo, OrderByInfo, ResultCode};
 
 use super::binary::{
-    self, ARRAY, FALSE, FLOAT, FLOAT_JSON5, INTEGER, INTEGER_JSON5, NULL, Node, OBJECT, TEXT, TRUE,
+    self, ARRAY, FALSE, FLOAT, FLOAT_JSON5, INTEGER, INTEGER_JSON5, NULL, Node, OBJECT, TEXT,
+    TEXT_JSON, TEXT_JSON5, TRUE,
 };
-use super::path::{Path, Step};
+use super::path::{self, Path, Step};
+use super::reals::exact;
+use super::surrogates;
 use crate::arguments::{Result, checked};
+use crate::invalid_text::{is_binary, refuse_blob};
 use crate::table_arguments::{passing, usable_equalities};
-
-pub(crate) const NAME: &str = "json_each";
 
 const KEY: usize = 0;
 const VALUE: usize = 1;
 const TYPE: usize = 2;
 const ATOM: usize = 3;
 const ID: usize = 4;
+const PARENT: usize = 5;
 const FULLKEY: usize = 6;
 const PATH: usize = 7;
 /// The hidden columns `json` and `root`. Their values come from [`hidden_columns`](super::hidden_columns).
 const ARGUMENTS: [u32; 2] = [8, 9];
 
-/// Registers the function in a schema.
+/// Registers the functions in a schema.
 pub fn register(schema: &mut Schema) -> Result {
-    schema.register_internal_vtab(Each).map(drop)
+    schema.register_internal_vtab(Each { is_tree: false })?;
+    schema.register_internal_vtab(Each { is_tree: true })?;
+    Ok(())
 }
 
 #[derive(Debug)]
-struct Each;
+struct Each {
+    is_tree: bool,
+}
 
 impl InternalVirtualTable for Each {
     fn name(&self) -> String {
-        NAME.to_owned()
+        if self.is_tree {
+            "json_tree"
+        } else {
+            "json_each"
+        }
+        .to_owned()
     }
 
     fn sql(&self) -> String {
@@ -46,7 +60,10 @@ impl InternalVirtualTable for Each {
     }
 
     fn open(&self, _: Arc<Connection>) -> Result<Arc<RwLock<dyn InternalVirtualTableCursor>>> {
-        Ok(Arc::new(RwLock::new(Cursor::default())))
+        Ok(Arc::new(RwLock::new(Cursor {
+            is_tree: self.is_tree,
+            ..Cursor::default()
+        })))
     }
 
     fn best_index(
@@ -69,52 +86,73 @@ impl InternalVirtualTable for Each {
     }
 }
 
-/// A value, and its key if it is a member of an object.
+/// A value, and its place in an object or an array.
 #[derive(Debug, Clone, Copy)]
 struct Element {
     key: Option<Node>,
+    index: Option<usize>,
     value: Node,
+}
+
+impl Element {
+    fn id(self) -> Value {
+        integer(self.key.unwrap_or(self.value).start)
+    }
 }
 
 #[derive(Debug, Default)]
 struct Cursor {
+    is_tree: bool,
     document: Vec<u8>,
-    path: String,
-    /// The array or object at the path. Any other value is the only row.
-    container: Option<Node>,
+    /// Whether the argument is JSONB, whose strings may have any bytes.
+    is_jsonb: bool,
+    root: String,
+    /// The length of the root path without its last step.
+    root_parent: usize,
+    /// The containers around the current element, from the one at the root path inward.
+    parents: Vec<Element>,
     current: Option<Element>,
     position: i64,
 }
 
 impl InternalVirtualTableCursor for Cursor {
     fn filter(&mut self, arguments: &[Value], _: Option<String>, _: i32) -> Result<bool> {
-        (self.container, self.current, self.position) = (None, None, 0);
+        (self.current, self.position) = (None, 0);
+        self.parents.clear();
         let Some(document) = arguments.first().filter(|it| !matches!(it, Value::Null)) else {
             return Ok(false);
         };
-        self.document = json::convert_dbtype_to_raw_jsonb(document, Conv::Strict)?;
-        let path = arguments
-            .get(1)
-            .map_or(Some("$".into()), Value::cast_text_ref);
-        let Some(path) = path else {
+        self.document = json::convert_dbtype_to_raw_jsonb(&exact(document), Conv::Strict)?;
+        self.is_jsonb = matches!(document, Value::Blob(it) if *it == self.document);
+        refuse_blob(!self.is_jsonb && is_binary(document))?;
+        let Some(root) = arguments.get(1).map_or(Ok(Some("$".into())), path::text)? else {
             return Ok(false);
         };
-        (*path).clone_into(&mut self.path);
-        self.current = find(&self.document, &self.path)?;
-        if let Some(container) = self
-            .current
-            .map(|it| it.value)
-            .filter(|it| it.is_container())
-        {
-            self.container = Some(container);
-            self.current = self.element_at(container.payload);
+        (*root).clone_into(&mut self.root);
+        if let Some((root, parent)) = find(&self.document, &self.root)? {
+            (self.current, self.root_parent) = (Some(root), parent);
+            if !self.is_tree && root.value.is_container() {
+                self.enter(root);
+            }
         }
         Ok(self.current.is_some())
     }
 
     fn next(&mut self) -> Result<bool> {
         self.position += 1;
-        self.current = self.current.and_then(|it| self.element_at(it.value.end));
+        let Some(current) = self.current else {
+            return Ok(false);
+        };
+        if self.is_tree && current.value.is_container() {
+            self.enter(current);
+        } else {
+            self.current = self.after(current);
+        }
+        while self.current.is_none()
+            && let Some(parent) = self.parents.pop()
+        {
+            self.current = self.after(parent);
+        }
         Ok(self.current.is_some())
     }
 
@@ -123,36 +161,50 @@ impl InternalVirtualTableCursor for Cursor {
     }
 
     fn column(&self, column: usize) -> Result<Value> {
-        let Some(Element { key, value }) = self.current else {
+        let Some(current @ Element { key, index, value }) = self.current else {
             return Ok(Value::Null);
         };
-        Ok(match (column, self.container, key) {
-            (KEY, Some(_), Some(key)) => self.value(key)?,
-            (KEY, Some(_), None) => Value::from_i64(self.position),
-            (ATOM, ..) if value.is_container() => Value::Null,
-            (VALUE | ATOM, ..) => self.value(value)?,
-            (TYPE, ..) => Value::from_text(type_name(value.kind)),
-            (ID, ..) => {
-                let offset = i64::try_from(key.unwrap_or(value).start);
-                offset.map_or(Value::Null, Value::from_i64)
+        let parent = self.parents.last();
+        Ok(match (column, key) {
+            (KEY, _) if parent.is_none() && !self.is_tree => Value::Null,
+            (KEY, Some(key)) => self.value(key)?,
+            (KEY, None) => index.map_or(Value::Null, integer),
+            (ATOM, _) if value.is_container() => Value::Null,
+            (VALUE | ATOM, _) => self.value(value)?,
+            (TYPE, _) => Value::from_text(type_name(value.kind)),
+            (ID, _) => current.id(),
+            (PARENT, _) if self.is_tree => parent.map_or(Value::Null, |it| it.id()),
+            (PATH, _) if parent.is_none() && self.is_tree => {
+                let path = self.root.get(..self.root_parent);
+                Value::from_text(path.unwrap_or_default().to_owned())
             }
-            (FULLKEY, Some(_), _) => checked(Value::from_text(self.full_key(key)))?,
-            (FULLKEY | PATH, ..) => Value::from_text(self.path.clone()),
+            (PATH, _) => self.path(None)?,
+            (FULLKEY, _) => self.path(Some(&current))?,
             _ => Value::Null,
         })
     }
 }
 
 impl Cursor {
-    fn element_at(&self, offset: usize) -> Option<Element> {
-        let container = self.container?;
+    /// Moves to the first element of a container.
+    fn enter(&mut self, container: Element) {
+        self.parents.push(container);
+        self.current = self.element_at(container.value.payload, 0);
+    }
+
+    fn after(&self, element: Element) -> Option<Element> {
+        self.element_at(element.value.end, element.index.map_or(0, |it| it + 1))
+    }
+
+    fn element_at(&self, offset: usize, index: usize) -> Option<Element> {
+        let container = self.parents.last()?.value;
         let inside = self.document.get(..container.end)?;
         let first = Node::read(inside, offset)?;
-        let (key, value) = match container.kind {
-            OBJECT => (Some(first), Node::read(inside, first.end)?),
-            _ => (None, first),
+        let (key, index, value) = match container.kind {
+            OBJECT => (Some(first), None, Node::read(inside, first.end)?),
+            _ => (None, Some(index), first),
         };
-        Some(Element { key, value })
+        Some(Element { key, index, value })
     }
 
     fn payload(&self, node: Node) -> &[u8] {
@@ -173,39 +225,55 @@ impl Cursor {
         if let Some(value) = plain {
             return Ok(value);
         }
-        let alone = Value::Blob(binary::document(node.kind, self.payload(node))?);
+        if matches!(node.kind, TEXT_JSON | TEXT_JSON5) {
+            surrogates::check(self.payload(node))?;
+        }
+        let alone = binary::document(node.kind, self.payload(node))?;
+        refuse_blob(self.is_jsonb && !binary::is_valid_document(&alone))?;
+        let alone = Value::Blob(alone);
         checked(match node.is_container() {
             true => json::get_json(&alone, None)?,
             false => json::json_extract(&alone, [Value::from_text("$")], &JsonCacheCell::new())?,
         })
     }
 
-    fn full_key(&self, key: Option<Node>) -> String {
-        let mut path = self.path.clone();
-        let key = key.map(|key| String::from_utf8_lossy(self.payload(key)));
+    /// Returns the path of the innermost container, or of an element in it.
+    fn path(&self, last: Option<&Element>) -> Result<Value> {
+        let mut path = self.root.clone();
         let is_word = |key: &str| {
             key.starts_with(|c: char| c.is_ascii_alphabetic())
                 && key.bytes().all(|byte| byte.is_ascii_alphanumeric())
         };
-        // Writing to a string cannot fail.
-        let _ = match key {
-            None => write!(path, "[{}]", self.position),
-            Some(key) if is_word(&key) => write!(path, ".{key}"),
-            Some(key) => write!(path, ".\"{key}\""),
-        };
-        path
+        for element in self.parents.iter().chain(last).skip(1) {
+            let key = (element.key).map(|key| String::from_utf8_lossy(self.payload(key)));
+            refuse_blob(matches!(key, Some(Cow::Owned(_))))?;
+            // Writing to a string cannot fail.
+            let _ = match key {
+                None => write!(path, "[{}]", element.index.unwrap_or(0)),
+                Some(key) if is_word(&key) => write!(path, ".{key}"),
+                Some(key) => write!(path, ".\"{key}\""),
+            };
+        }
+        checked(Value::from_text(path))
     }
 }
 
-fn find(document: &[u8], path: &str) -> Result<Option<Element>> {
+fn integer(number: usize) -> Value {
+    i64::try_from(number).map_or(Value::Null, Value::from_i64)
+}
+
+/// Returns the element at a path, and the length of the path without its last step.
+fn find(document: &[u8], path: &str) -> Result<Option<(Element, usize)>> {
     let mut path = Path::new(path)?;
-    let (mut key, mut value) = (None, Node::at(document, 0)?);
+    let (mut key, mut index, mut value) = (None, None, Node::at(document, 0)?);
+    let mut parent = path.offset();
     while !path.is_at_end() {
-        let element = |nth| value.children(document).nth(nth).map(|it| (None, it));
+        parent = path.offset();
+        let element = |nth| Some((None, Some(nth), value.children(document).nth(nth)?));
         let found = match path.step(value.kind)? {
             Some(Step::Key(name)) => {
                 let member = value.member(document, &name.string()?)?;
-                member.map(|(key, value)| (Some(key), value))
+                member.map(|(key, value)| (Some(key), None, value))
             }
             Some(Step::Index(nth)) => element(nth),
             Some(Step::FromEnd(back)) => {
@@ -217,9 +285,9 @@ fn find(document: &[u8], path: &str) -> Result<Option<Element>> {
         let Some(found) = found else {
             return Ok(None);
         };
-        (key, value) = found;
+        (key, index, value) = found;
     }
-    Ok(Some(Element { key, value }))
+    Ok(Some((Element { key, index, value }, parent)))
 }
 
 fn type_name(kind: u8) -> &'static str {

@@ -10,8 +10,9 @@ use limbo_core::json::{self, Conv};
 use limbo_core::{Connection, Value};
 
 use super::binary::{self, NULL, Node, OBJECT, TEXT_RAW};
-use super::path::{Path, Step};
+use super::path::{self, Path, Step};
 use super::plain_string;
+use super::reals::exact;
 use crate::arguments::{Arguments, Result, account, admit_scratch};
 use crate::refuse;
 
@@ -42,7 +43,7 @@ pub(crate) fn write(arguments: Arguments<'_>, mode: Mode, as_jsonb: bool) -> Res
         return Ok(Value::Null);
     };
     for index in (1..arguments.len()).step_by(2) {
-        if let Some(path) = arguments.get(index).cast_text_ref() {
+        if let Some(path) = path::text(arguments.get(index))? {
             let path = Path::new(&path)?;
             document.write(path, &encode(arguments.get(index + 1))?, mode)?;
         }
@@ -55,7 +56,7 @@ pub(crate) fn remove<const JSONB: bool>(_: &Connection, arguments: Arguments<'_>
         return Ok(Value::Null);
     };
     for path in arguments.iter().skip(1) {
-        let Some(path) = path.cast_text_ref() else {
+        let Some(path) = path::text(path)? else {
             return Ok(Value::Null);
         };
         let mut path = Path::new(&path)?;
@@ -89,7 +90,7 @@ fn encode(value: &Value) -> Result<Vec<u8>> {
         // This fails for a blob that is not JSONB, which the conversion below would read as text.
         json::jsonb_array([value])?;
     }
-    json::convert_dbtype_to_raw_jsonb(value, Conv::SetValue)
+    json::convert_dbtype_to_raw_jsonb(&exact(value), Conv::SetValue)
 }
 
 /// A document in JSONB that the engine has validated.
@@ -116,7 +117,7 @@ impl Document {
         if matches!(value, Value::Null) {
             return Ok(None);
         }
-        let document = json::convert_dbtype_to_raw_jsonb(value, Conv::Strict)?;
+        let document = json::convert_dbtype_to_raw_jsonb(&exact(value), Conv::Strict)?;
         Ok(Some(Self(document)))
     }
 

@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 
-use limbo_core::LimboError;
+use limbo_core::{LimboError, Value};
 
 use super::binary::{self, ARRAY, OBJECT, TEXT_JSON5, TEXT_RAW};
 use crate::arguments::{Result, before_nul};
+use crate::invalid_text::{is_binary, refuse_blob};
 
 pub(super) struct Path<'a> {
     whole: &'a str,
@@ -37,6 +38,11 @@ impl<'a> Path<'a> {
         self.rest.is_empty()
     }
 
+    /// The length of the steps that have been read, with the `$`.
+    pub(super) fn offset(&self) -> usize {
+        self.whole.len() - self.rest.len()
+    }
+
     /// The type of container that the next step selects from.
     pub(super) fn container(&self) -> u8 {
         if self.rest.starts_with('.') {
@@ -58,6 +64,12 @@ impl<'a> Path<'a> {
         self.rest = rest;
         Ok((kind == container).then_some(step))
     }
+}
+
+/// Converts an argument to the text of a path. NULL yields `None`.
+pub(super) fn text(value: &Value) -> Result<Option<Cow<'_, str>>> {
+    refuse_blob(is_binary(value))?;
+    Ok(value.cast_text_ref())
 }
 
 fn malformed(path: &str) -> LimboError {

@@ -9,12 +9,10 @@ mod django;
 mod encodings;
 mod replace;
 
-use std::borrow::Cow;
-
 use limbo_core::{Connection, Func, LimboError, OpenOptions, Value};
 
 use crate::application;
-use crate::arguments::{Arguments, Result};
+use crate::arguments::{Arguments, Result, content};
 use crate::table::Run;
 
 /// The name, the implementation, the number of arguments, and whether the result depends only on the arguments.
@@ -116,15 +114,6 @@ fn invalid(reason: impl AsRef<str>) -> LimboError {
 /// Quotes an argument for an error message, and shortens it.
 fn shown(text: &str) -> String {
     format!("{:?}", text.chars().take(64).collect::<String>())
-}
-
-/// The bytes of a string or blob, or of a number as text. `None` for NULL.
-fn content(value: &Value) -> Option<Cow<'_, [u8]>> {
-    match value {
-        Value::Null => None,
-        Value::Numeric(_) => Some(value.to_string().into_bytes().into()),
-        Value::Text(_) | Value::Blob(_) => Some(crate::arguments::bytes(value).into()),
-    }
 }
 
 /// Converts a value like `CAST(value AS INTEGER)`.

@@ -1,4 +1,4 @@
-//! A write fails where SQLite would compute text that is not valid UTF-8, unless the difference cannot show.
+//! A statement fails where SQLite would compute text that is not valid UTF-8, unless the difference cannot show.
 
 use super::replace_text;
 use crate::support::{open, opened, play, run};
@@ -6,14 +6,10 @@ use crate::support::{open, opened, play, run};
 /// Expressions that are valid for the first row of `s`, and not for the second.
 const CONVERSIONS: &[&str] = &[
     "CAST(b AS TEXT)",
-    "hex(CAST(b AS TEXT))",
-    "CAST(CAST(b AS TEXT) AS BLOB)",
     "length(CAST(b AS TEXT))",
     "length(b || '')",
     "length(b || b)",
-    "hex(CAST(b || b AS TEXT))",
     "lower(b)",
-    "CAST(upper(b) AS BLOB)",
     "trim(b)",
     "trim('aé', b)",
     "replace(b, 'x', 'y')",
@@ -26,10 +22,23 @@ const CONVERSIONS: &[&str] = &[
     "strftime(b, 0)",
     "unicode(b)",
     "char(97, n)",
-    "b LIKE 'a_'",
-    "CAST(b AS TEXT) GLOB 'a?'",
     "CAST(b AS TEXT) = e",
     "lower(b) < 'é'",
+    "b || '' = b",
+    "lower(b) = upper(b) COLLATE NOCASE",
+    "typeof(b || '')",
+    "'a' LIKE b",
+    "b REGEXP 'a'",
+    "unhex('61', b)",
+    "quote(json_type('{}', CAST('$.' || b AS BLOB)))",
+    "json_set('{}', CAST('$.' || b AS BLOB), 1)",
+    "quote(json_extract('{' || (j -> 0) || ':1}', '$.a'))",
+    "quote(json_extract('{}', '$.' || (j -> 0)))",
+    "json_patch('{' || (j -> 0) || ':1}', '{\"a\":2}')",
+    "(SELECT key FROM json_each('{' || (j -> 0) || ':1}'))",
+    "(SELECT value FROM json_each(CAST('[\"' || b || '\"]' AS BLOB)))",
+    "CAST(char(length(b) * 16 + 7) || b AS BLOB) ->> '$'",
+    "(SELECT count(*) FROM (SELECT 1 FROM s AS i WHERE i.rowid <= s.rowid GROUP BY i.b || ':' || i.c))",
     "j ->> 0",
     "json_extract(j, '$[0]')",
     "jsonb(j) ->> '$[0]'",
@@ -43,7 +52,7 @@ const CONVERSIONS: &[&str] = &[
 ];
 
 #[test]
-fn a_write_that_computes_invalid_text_is_undone() {
+fn a_statement_that_computes_invalid_text_fails_and_is_undone() {
     for text in CONVERSIONS {
         play(&format!(
             r#"CREATE TABLE s(b, e, n, j, c)
@@ -67,7 +76,9 @@ fn a_write_that_computes_invalid_text_is_undone() {
             CREATE TABLE u AS SELECT {text} FROM s => !not valid UTF-8
             CREATE TEMP TABLE u AS SELECT {text} FROM s => !not valid UTF-8
             SELECT (SELECT count(*) FROM t), (SELECT count(*) FROM f), group_concat(c) FROM s => 1|0|0,0
-            SELECT count(DISTINCT a) > 0 FROM w => 1
+            SELECT a FROM w => !not valid UTF-8
+            SELECT c FROM s ORDER BY ({text}), c => !not valid UTF-8
+            DELETE FROM s RETURNING {text} => !not valid UTF-8
             PRAGMA integrity_check => ok"#
         ));
     }
@@ -92,17 +103,57 @@ fn binary_data_can_be_searched_and_appended_to() {
 }
 
 #[test]
-fn returning_replaces_invalid_text_like_a_query() {
+fn queries_that_need_only_the_bytes_have_the_results_of_sqlite() {
     play(
-        "CREATE TABLE t(b)
-        CREATE TABLE log(b)
-        CREATE TRIGGER g AFTER UPDATE ON t BEGIN INSERT INTO log VALUES (NEW.b); END
-        INSERT INTO t VALUES (x'61ff') RETURNING CAST(b AS TEXT), upper(b), hex(b) => a\u{fffd}|A\u{fffd}|61FF
-        UPDATE t SET b = x'ff' RETURNING b || '!' => \u{fffd}!
-        UPDATE t SET b = lower(b) RETURNING b => !not valid UTF-8
-        INSERT INTO t SELECT lower(b) FROM t RETURNING b => !not valid UTF-8
-        INSERT INTO log WITH m AS MATERIALIZED (SELECT lower(b) AS b FROM t) SELECT x.b FROM m AS x, m AS y RETURNING 1 => !not valid UTF-8
-        DELETE FROM t RETURNING length(CAST(b AS TEXT)) => 1",
+        r#"CREATE TABLE t(id INTEGER PRIMARY KEY, b)
+        INSERT INTO t VALUES (1, x'61ff'), (2, x'61fe'), (3, x'41ff20'), (4, 'aé'), (5, x'80c3a9ff')
+        SELECT count(DISTINCT b || '-'), count(DISTINCT lower(trim(b))) FROM t => 5|4
+        SELECT id FROM t WHERE CAST(b AS TEXT) = CAST(x'61ff' AS TEXT) => 1
+        SELECT id FROM t WHERE lower(b) = 'aé' => 4
+        SELECT hex(CAST(b AS TEXT)), hex(upper(b)), hex(CAST(rtrim(b) || 1 AS BLOB)), length(b) FROM t WHERE id = 3 => 41FF20|41FF20|41FF31|3
+        SELECT id FROM t WHERE b LIKE 'a_' => 1 2 4
+        SELECT id FROM t WHERE CAST(b AS TEXT) GLOB '?é?' => 5
+        SELECT x'e2' || x'82' || x'ac', instr(x'8080c331', 1), octet_length('é' || x'ff') => €|3|3
+        WITH m AS MATERIALIZED (SELECT id, b || '-' AS x FROM t) SELECT hex(x) FROM m WHERE id < 3 ORDER BY -id => 61FE2D 61FF2D
+        SELECT hex(x) FROM (SELECT CAST(coalesce(b || '-', '') AS BLOB) AS x FROM t WHERE id < 3 GROUP BY 1) => 61FE2D 61FF2D
+        SELECT j ->> 'a', j -> 'b', j ->> 'c' FROM (SELECT '{"a":"\\ud800\ud83d\ude00","b":"\ud800","c":["\ud800"]}' AS j) => \ud800😀|"\ud800"|["\ud800"]
+        SELECT count(*), max(type) FROM json_each('["\ud800"]') => 1|text
+        SELECT jsonb('["\ufffd�"]') ->> 0, x'4b133117ff' ->> 0 => ��|1"#,
+    );
+}
+
+#[test]
+fn joined_binary_data_is_returned_as_a_blob() {
+    let (_directory, _database, mut session) = open();
+    let mut ask = |sql: &str| run(&mut session, sql).unwrap();
+    ask("CREATE TABLE t(id, b)");
+    let (first, second) = (ask("SELECT x'ff2d'"), ask("SELECT x'fe2d'"));
+    assert_ne!(first, second);
+    assert_eq!(
+        ask("INSERT INTO t VALUES (2, x'fe'), (1, x'ff') RETURNING b || '-'"),
+        format!("{second} {first}")
+    );
+    assert_eq!(
+        ask("SELECT b || '-' FROM t ORDER BY id"),
+        format!("{first} {second}")
+    );
+}
+
+#[test]
+fn full_text_search_replaces_no_bytes() {
+    play(
+        "CREATE VIRTUAL TABLE f USING fts5(a, tokenize=ascii)
+        CREATE VIRTUAL TABLE g USING fts4(a)
+        CREATE VIRTUAL TABLE f_terms USING fts5vocab(f, row)
+        CREATE VIRTUAL TABLE g_terms USING fts4aux(g)
+        INSERT INTO f VALUES (x'6120ff20fe')
+        INSERT INTO g VALUES (x'6120ff20fe')
+        SELECT DISTINCT hex(term) FROM f_terms => 61 FE FF
+        SELECT DISTINCT hex(term) FROM g_terms => 61 FE FF
+        SELECT hex(a) FROM f('a') => 6120FF20FE
+        SELECT hex(a) FROM f(x'ff') => !not valid UTF-8
+        SELECT highlight(f, 0, '[', ']') FROM f('a') => !not valid UTF-8
+        SELECT snippet(g) FROM g WHERE g MATCH 'a' => !not valid UTF-8",
     );
 }
 
@@ -181,7 +232,8 @@ fn binary_data_can_be_appended() {
         INSERT INTO t SELECT 2, b || x'fd' FROM t ORDER BY b || x'fd'
         SELECT hex(b) FROM t ORDER BY id => 8001FF00FE 8001FF00FEFD
         SELECT hex(b) FROM log WHERE rowid = 2 => 0101FF
-        CREATE INDEX doubled ON t(b || b)
+        CREATE INDEX doubled ON t(b || b) => !not valid UTF-8
+        CREATE INDEX doubled ON t(CAST(b || b AS BLOB))
         UPDATE t SET b = b || x'fc'
         DELETE FROM t WHERE id = 2
         PRAGMA integrity_check => ok",

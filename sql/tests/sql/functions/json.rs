@@ -1,6 +1,6 @@
 //! JSON edits. `tests/sql/73-json-edits.sql` compares them with SQLite, whose versions before 3.45 get some pairs wrong themselves.
 
-use crate::support::play;
+use crate::support::{open, play, run};
 
 /// The second edit of a call does not corrupt the document.
 #[test]
@@ -20,4 +20,44 @@ fn two_edits_in_one_call_equal_two_calls() {
             SELECT count(*), sum(json_valid(one, 9)), sum(json(one) = json(two)) FROM edit => 486|486|486"#
         ));
     }
+}
+
+/// The digits are those of SQLite 3.55.
+#[test]
+fn a_real_keeps_its_value() {
+    play(
+        "CREATE TABLE t(r REAL, j JSON)
+        INSERT INTO t VALUES (1700000000.123456, 0.1 + 0.2), (0.5, 2)
+        SELECT json_object('t', r), json_set('[]', '$[0]', r), json_quote(r), quote(r) FROM t LIMIT 1 => {\"t\":1700000000.123456}|[1700000000.123456]|1700000000.123456|1700000000.123456
+        SELECT json(j), j -> '$', json_patch('1', j), j ->> '$' = j, jsonb_array(j) ->> 0 = j FROM t LIMIT 1 => 0.30000000000000004|0.30000000000000004|0.30000000000000004|1|1
+        SELECT count(*) FROM t, json_each(j) WHERE value = j => 2
+        SELECT json_group_array(r), json_group_object(rowid, j), typeof(max(r)) FROM t => [1700000000.123456,0.5]|{\"1\":0.30000000000000004,\"2\":2}|real
+        SELECT json_group_array(r) OVER w, typeof(max(r) OVER w) FROM t WINDOW w AS (ORDER BY rowid ROWS CURRENT ROW) => [1700000000.123456]|real [0.5]|real
+        SELECT json_array(1.0 / 3, -2.0 / 3e3, 1.0 / 3e4, 1234567890123456.0, 123456789012345678.0, 36.38 * 3) => [0.33333333333333332,-0.00066666666666666664,3.3333333333333335e-05,1234567890123456.0,1.2345678901234568e+17,109.14000000000001]
+        SELECT json_array(0.1, 1e100, -0.0, 9e999), quote(8.929485503255769e302) => [0.1,1.0e+100,0.0,9.0e+999]|8.9294855032557692e+302
+        SELECT json_object(0.1 + 0.2, 1) => !labels must be TEXT",
+    );
+}
+
+#[test]
+fn random_reals_convert_back() {
+    let mut random = fastrand::Rng::with_seed(1);
+    let reals = std::iter::repeat_with(|| f64::from_bits(random.u64(..)));
+    let (_directory, _database, mut session) = open();
+    for real in reals.filter(|it| it.is_finite()).take(300) {
+        let sql = format!("SELECT json_quote({real:e}), quote({real:e})");
+        for text in run(&mut session, &sql).unwrap().split('|') {
+            assert_eq!(text.parse(), Ok(real), "{sql}");
+        }
+    }
+}
+
+#[test]
+fn a_tree_begins_at_any_path() {
+    play(
+        r#"SELECT key, value, id, parent, fullkey, path FROM json_tree('{"a":[1,[2,3]]}', '$.a[#-1]') WHERE parent IS NOT NULL => 0|2|7|6|$.a[#-1][0]|$.a[#-1] 1|3|9|6|$.a[#-1][1]|$.a[#-1]
+        SELECT key, fullkey, path FROM json_tree('{"a":[1,[2,3]]}', '$.a[#-1]') LIMIT 1 => 1|$.a[#-1]|$.a
+        SELECT fullkey FROM json_tree('[[],{"b c":{"d":[]}},4]') => $ $[0] $[1] $[1]."b c" $[1]."b c".d $[2]
+        SELECT count(*) FROM json_tree('[1]', '$[#-2]') => 0"#,
+    );
 }

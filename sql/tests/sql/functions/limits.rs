@@ -31,8 +31,8 @@ fn the_limit_is_exact() {
     let (_directory, _database, mut session) = open();
     run_all(
         &mut session,
-        "CREATE TABLE t(a, q, b, j)
-        INSERT INTO t SELECT repeat('aä', 2000), repeat('''\"\\' || char(1, 10), 1000), unhex(repeat('61ff', 3000)), '[' || repeat('{\"k\":[1,[]]},', 400) || '0]' FROM generate_series(1, 2)",
+        "CREATE TABLE t(a, q, b, binary, j)
+        INSERT INTO t SELECT repeat('aä', 2000), repeat('''\"\\' || char(1, 10), 1000), unhex(repeat('61c3a4', 3000)), unhex(repeat('61ff', 3000)), '[' || repeat('{\"k\":[1,[]]},', 400) || '0]' FROM generate_series(1, 2)",
     );
     for expression in [
         "zeroblob(9000)",
@@ -49,14 +49,16 @@ fn the_limit_is_exact() {
         "quote(b)",
         "unistr_quote(q)",
         "lower(b)",
-        "upper(b)",
-        "trim(b)",
+        "upper(binary)",
+        "trim(binary)",
         "reverse(b)",
         "unistr(b)",
         "CAST(b AS TEXT)",
+        "CAST(binary AS TEXT)",
         "a || q",
         "a || 12.5",
         "b || a",
+        "binary || a",
         "concat(a, NULL, 1, b)",
         "concat_ws(a, q, NULL, 1, q)",
         "printf('%s, %9000d%% %.*c end', a, 1, 5000, 'ä')",

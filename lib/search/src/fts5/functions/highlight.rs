@@ -133,8 +133,8 @@ impl Passage {
         for (boundary, tag) in boundaries.chain([(bytes.end, "")]) {
             let piece = self.text.get(copied..boundary).unwrap_or_default();
             store.charge(1 + tag.len() / 64)?;
-            metering::push_lossy(store, &mut output, piece)?;
-            metering::grow(store, &mut output, tag.len())?;
+            metering::grow(store, &mut output, piece.len() + tag.len())?;
+            output += metering::utf8(store, piece)?;
             output += tag;
             copied = boundary;
         }
