@@ -164,7 +164,10 @@ pub(super) const GROUPS: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "grouped_subquery",
         kind: Workaround,
-        applies: |it| it.features.aggregates.has_groups() && it.features.aggregates.subquery,
+        applies: |it| {
+            let found = &it.features.aggregates;
+            found.has_groups() && (found.subquery || found.window)
+        },
         apply: |it| it.visit(grouped_subquery::visitor()),
     },
 ];

@@ -7,6 +7,7 @@
 //!
 //! The engine runs such a subquery at a point where only the result columns of the group are available; all other
 //! columns read as NULL. The groups are therefore computed [in a separate query](ferrolite_sql_syntax::edits::split).
+//! The same applies to an aggregate in `json_group_array(count(*)) OVER ()`, which the engine evaluates after the groups.
 
 use ferrolite_sql_syntax::ast::aggregates::contents::Shape;
 use ferrolite_sql_syntax::ast::scope::Scope;
@@ -28,6 +29,7 @@ fn choose(
     let is_needed = shape.having.subquery
         || shape.order_by.subquery && shape.is_grouped
         || all.aggregate_before_in
+        || all.aggregate_in_json_window
         || all.window && (all.subquery || all.subquery_in_aggregate);
     Ok((is_needed && shape.is_aggregate()).then_some(Stage::Groups))
 }

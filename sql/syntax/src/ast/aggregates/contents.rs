@@ -146,6 +146,8 @@ pub struct Contents {
     pub aggregate_before_in: bool,
     /// A window function on the left of `IN (SELECT …)`.
     pub window_before_in: bool,
+    /// An aggregate in the operands of a JSON function with OVER.
+    pub aggregate_in_json_window: bool,
     /// A subquery that is an operand of a comparison, outside of aggregates and window functions.
     pub compared_subquery: bool,
 }
@@ -175,6 +177,7 @@ impl Contents {
         self.subquery_in_window |= other.subquery_in_window;
         self.aggregate_before_in |= other.aggregate_before_in;
         self.window_before_in |= other.window_before_in;
+        self.aggregate_in_json_window |= other.aggregate_in_json_window;
         self.compared_subquery |= other.compared_subquery;
     }
 }
@@ -241,6 +244,8 @@ impl Visitor for Collect<'_> {
             _ if is_window(expr) => {
                 let operands = Self::run(expr, self.aliases, true)?;
                 found.add_window_operands(operands);
+                found.aggregate_in_json_window |= operands.aggregate
+                    && call(expr).is_some_and(|(name, ..)| crate::ast::json::is_json(name));
                 found.window = true;
             }
             _ if is_aggregate(expr) => {
@@ -254,11 +259,12 @@ impl Visitor for Collect<'_> {
     }
 }
 
-fn is_scalar_subquery(expr: &Expr) -> bool {
+/// Whether an expression is a subquery, or a row value with one.
+fn is_subquery_value(expr: &Expr) -> bool {
     match expr {
         Expr::Subquery(_) => true,
-        Expr::Collate(inner, _) => is_scalar_subquery(inner),
-        Expr::Parenthesized(inner) => matches!(&**inner, [inner] if is_scalar_subquery(inner)),
+        Expr::Collate(inner, _) => is_subquery_value(inner),
+        Expr::Parenthesized(inner) => inner.iter().any(|it| is_subquery_value(it)),
         _ => false,
     }
 }
@@ -267,23 +273,23 @@ fn is_scalar_subquery(expr: &Expr) -> bool {
 fn compares_subquery(expr: &Expr) -> bool {
     match expr {
         Expr::Binary(left, operator, right) => {
-            operator.is_comparison() && (is_scalar_subquery(left) || is_scalar_subquery(right))
+            operator.is_comparison() && (is_subquery_value(left) || is_subquery_value(right))
         }
         Expr::Between {
             lhs, start, end, ..
         } => [lhs, start, end]
             .into_iter()
-            .any(|it| is_scalar_subquery(it)),
-        Expr::InList { lhs, .. } => is_scalar_subquery(lhs),
+            .any(|it| is_subquery_value(it)),
+        Expr::InList { lhs, .. } => is_subquery_value(lhs),
         Expr::Case {
             base: Some(base),
             when_then_pairs,
             ..
         } => {
-            is_scalar_subquery(base)
+            is_subquery_value(base)
                 || when_then_pairs
                     .iter()
-                    .any(|(when, _)| is_scalar_subquery(when))
+                    .any(|(when, _)| is_subquery_value(when))
         }
         _ => false,
     }
