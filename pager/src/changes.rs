@@ -85,6 +85,7 @@ use std::sync::Arc;
 
 use crate::error::Error;
 use pages::Touched;
+use rows::Comparison;
 pub use rows::{RowLocation, Rows};
 pub use schema::Schema;
 use version::Version;
@@ -236,14 +237,24 @@ impl<'t> Changes<'t> {
                 (all(&self.before, before)?, all(&self.after, after)?)
             }
         };
-        let check_overflow = self.touched.has_overflow_updates();
-        rows::compare(
-            &self.transaction,
-            (&self.before, &old),
-            (&self.after, &new),
-            check_overflow,
-            max_locations,
-        )
+        let comparison = match self.touched.has_overflow_updates() {
+            true => Comparison::Overflow,
+            false => Comparison::Local,
+        };
+        let (old, new) = ((&self.before, &*old), (&self.after, &*new));
+        rows::compare(&self.transaction, old, new, comparison, max_locations)
+    }
+
+    /// Like [`rows`](Self::rows), but a row that is in both tables always counts as changed. The same record has
+    /// different values in tables with different columns.
+    ///
+    /// # Errors
+    /// See [`rows`](Self::rows).
+    pub fn all_rows(&self, before: u32, after: u32, max_locations: usize) -> Result<Rows, Error> {
+        let old = self.before.leaves(before, |_| true)?;
+        let new = self.after.leaves(after, |_| true)?;
+        let (old, new) = ((&self.before, &*old), (&self.after, &*new));
+        rows::compare(&self.transaction, old, new, Comparison::None, max_locations)
     }
 
     /// Replaces the contents of `record` with the record of a row, and returns its row id.

@@ -105,6 +105,32 @@ impl VirtualTable {
     }
 }
 
+/// If a table has the name and the columns of a shadow table, returns the name of its virtual table.
+pub fn shadow_owner<'n, 'c>(
+    table: &'n str,
+    columns: impl Iterator<Item = &'c str>,
+) -> Option<&'n str> {
+    let (owner, suffix) = table.rsplit_once('_')?;
+    // Columns that hold the user's values are numbered: `c0`, `c0title` or `a0`.
+    let is_numbered = |name: &&str| matches!(name.as_bytes(), [b'a' | b'c', b'0'..=b'9', ..]);
+    let (numbered, fixed): (Vec<_>, Vec<_>) = columns.partition(is_numbered);
+    let is_shadow = match (suffix, &*fixed) {
+        ("content", ["id" | "docid"]) => !numbered.is_empty(),
+        ("data", ["id", "block"])
+        | ("idx", ["segid", "term", "pgno"])
+        | ("docsize", ["id", "sz", ..] | ["docid", "size"])
+        | ("config", ["k", "v"])
+        | ("segments", ["blockid", "block"])
+        | ("segdir", ["level", "idx", ..])
+        | ("stat", ["id", "value"])
+        | ("node", ["nodeno", "data"])
+        | ("rowid", ["rowid", "nodeno"])
+        | ("parent", ["nodeno", "parentnode"]) => true,
+        _ => false,
+    };
+    is_shadow.then_some(owner)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

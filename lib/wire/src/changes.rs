@@ -87,16 +87,16 @@ pub struct ChangedColumn {
     pub is_generated: bool,
 }
 
-/// A table, index, view or trigger that was created, altered or dropped.
+/// A table, index, view or trigger that was created, altered or dropped, or other metadata that was altered.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Definition {
     /// `create`, `alter` or `drop`.
     pub deed: String,
-    /// `table`, `index`, `view` or `trigger`.
+    /// `table`, `index`, `view` or `trigger`; or `sequence` for an AUTOINCREMENT counter, `statistics` or `pragma`.
     pub kind: String,
     /// The object's name.
     pub name: String,
-    /// The table that the object belongs to. For a table, this is its own name.
+    /// The table that the object belongs to. For a table, this is its own name. Empty for statistics and pragmas.
     pub table: String,
     /// The SQL statement that applies the change to a copy of the database.
     pub statement: String,

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ferrolite_wire::changes::{Change, ChangedRow, ChangedTable, Changes, RowChange};
+use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::virtual_table::shadow_owner;
+use ferrolite_wire::Value;
+use ferrolite_wire::changes::{Change, ChangedRow, ChangedTable, Changes, Definition, RowChange};
 
 use crate::sessions::failure::Failure;
 
@@ -15,8 +18,32 @@ pub(crate) struct Filter {
     columns: Vec<String>,
     /// The subscriber runs an earlier release and would treat the user name as corruption.
     without_users: bool,
-    /// A cache for the most recent table: the table, its projection, and the positions of the selected columns.
-    table: Option<(Arc<ChangedTable>, Arc<ChangedTable>, Vec<usize>)>,
+    /// A cache for the most recent table.
+    table: Option<(Arc<ChangedTable>, Selection)>,
+}
+
+/// The selected part of a table.
+#[derive(Debug, Clone)]
+enum Selection {
+    Nothing,
+    All,
+    /// The projection, and the positions of its columns.
+    Columns(Arc<ChangedTable>, Vec<usize>),
+}
+
+/// Returns the name of the virtual table whose shadow table this is.
+pub(super) fn owner(table: &ChangedTable) -> Option<&str> {
+    shadow_owner(&table.name, table.columns.iter().map(|it| &*it.name))
+}
+
+/// Returns the former name of the table that a definition renames.
+pub(super) fn former_name(definition: &Definition) -> Option<String> {
+    let mut tokens = Scanner::new(&definition.statement);
+    let name = tokens
+        .next()
+        .filter(|it| it.is("alter"))
+        .and(tokens.nth(1))?;
+    (tokens.next()?.is("rename") && tokens.next()?.is("to")).then(|| name.value().into_owned())
 }
 
 impl Filter {
@@ -49,7 +76,7 @@ impl Filter {
         for (number, change) in std::mem::take(&mut changes.changes) {
             let change = match change {
                 Change::Row(row) => self.row(row).map(Change::Row),
-                Change::Definition(definition) if !self.wants_table(&definition.table) => None,
+                Change::Definition(definition) => self.definition(definition),
                 other => Some(other),
             };
             wanted.extend(change.map(|change| (number, change)));
@@ -76,26 +103,58 @@ impl Filter {
         })
     }
 
-    fn row(&mut self, row: RowChange) -> Option<RowChange> {
-        if !self.wants_table(&row.table.name) {
-            return None;
+    fn definition(&self, definition: Definition) -> Option<Change> {
+        let is_wanted = self.wants_table(&definition.table);
+        let was_wanted = former_name(&definition).map_or(is_wanted, |it| self.wants_table(&it));
+        match was_wanted {
+            true => Some(Change::Definition(definition)),
+            // The subscriber has not received the rows that the table had under its former name.
+            false => is_wanted.then_some(Change::Replaced),
+        }
+    }
+
+    fn select(&self, table: &ChangedTable) -> Selection {
+        // A part of a shadow table is of no use.
+        let is_named = |owner: &str| {
+            let qualifiers = self.columns.iter().filter_map(|it| it.split_once('.'));
+            let mut names = qualifiers
+                .map(|it| it.0)
+                .chain(self.tables.iter().map(|it| &**it));
+            self.wants_table(owner) && names.any(|name| name.eq_ignore_ascii_case(owner))
+        };
+        if owner(table).is_some_and(is_named) {
+            return Selection::All;
+        }
+        if !self.wants_table(&table.name) {
+            return Selection::Nothing;
         }
         if self.columns.is_empty() {
-            return Some(row);
+            return Selection::All;
         }
-        let is_known = |known: &(Arc<ChangedTable>, _, _)| *known.0 == *row.table;
-        if !self.table.as_ref().is_some_and(is_known) {
-            let table = &row.table;
-            let columns = table.columns.iter().enumerate();
-            let columns = columns.filter(|(_, it)| self.wants_column(&table.name, &it.name));
-            let (places, columns) = columns.map(|(place, it)| (place, it.clone())).unzip();
-            let shown = ChangedTable {
-                name: table.name.clone(),
-                columns,
-            };
-            self.table = Some((Arc::clone(table), Arc::new(shown), places));
+        let columns = table.columns.iter().cloned().enumerate();
+        let (wanted, omitted): (Vec<_>, Vec<_>) =
+            columns.partition(|(_, it)| self.wants_column(&table.name, &it.name));
+        let (places, mut columns): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
+        // A part of a key identifies no row.
+        if omitted.iter().any(|(_, it)| it.key.is_some()) {
+            columns.iter_mut().for_each(|it| it.key = None);
         }
-        let (_, table, places) = self.table.as_ref()?;
+        let name = table.name.clone();
+        match places.is_empty() {
+            true => Selection::Nothing,
+            false => Selection::Columns(Arc::new(ChangedTable { name, columns }), places),
+        }
+    }
+
+    fn row(&mut self, row: RowChange) -> Option<RowChange> {
+        if self.table.as_ref().is_none_or(|known| known.0 != row.table) {
+            self.table = Some((Arc::clone(&row.table), self.select(&row.table)));
+        }
+        let (table, places) = match &self.table.as_ref()?.1 {
+            Selection::Nothing => return None,
+            Selection::All => return Some(row),
+            Selection::Columns(table, places) => (table, places),
+        };
         let chosen = |row: ChangedRow| ChangedRow {
             row_id: row.row_id,
             values: places
@@ -104,8 +163,14 @@ impl Filter {
                 .collect(),
         };
         let (before, after) = (row.before.map(chosen), row.after.map(chosen));
-        let has_changed = before != after && !places.is_empty();
-        has_changed.then(|| RowChange {
+        let is_same = |values| match values {
+            (&Value::Float(one), &Value::Float(other)) => one.to_bits() == other.to_bits(),
+            (one, other) => one == other,
+        };
+        let rows = before.as_ref().zip(after.as_ref());
+        let is_unchanged =
+            rows.is_some_and(|(old, new)| old.values.iter().zip(&new.values).all(is_same));
+        (!is_unchanged).then(|| RowChange {
             table: Arc::clone(table),
             before,
             after,
@@ -116,7 +181,6 @@ impl Filter {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use ferrolite_wire::Value;
     use ferrolite_wire::changes::ChangedColumn;
 
     use super::*;
@@ -185,5 +249,38 @@ mod tests {
         let mut filter = Filter::default().without_users();
         let told = filter.apply(all).unwrap().unwrap();
         assert_eq!(told, nobody.encode().unwrap());
+    }
+
+    /// A table brings its shadow tables along, and does not silently gain or lose rows by a rename.
+    #[test]
+    fn shadow_tables_and_renames() {
+        let mut filter = Filter::new(vec!["T".to_owned()], Vec::new());
+        for (name, columns, is_selected) in [
+            ("t_data", ["id", "block"], true),
+            ("t_content", ["id", "c0"], true),
+            ("t_content", ["id", "body"], false),
+            ("u_data", ["id", "block"], false),
+        ] {
+            let Change::Row(mut row) = update(name, [1, 1], [1, 2]) else {
+                unreachable!()
+            };
+            for (column, name) in Arc::make_mut(&mut row.table)
+                .columns
+                .iter_mut()
+                .zip(columns)
+            {
+                name.clone_into(&mut column.name);
+            }
+            assert_eq!(filter.row(row).is_some(), is_selected, "{name}");
+        }
+        let rename = |old: &str, new: &str| Definition {
+            table: new.to_owned(),
+            statement: format!(r#"ALTER TABLE "{old}" RENAME TO "{new}""#),
+            ..Definition::default()
+        };
+        assert_eq!(filter.definition(rename("u", "t")), Some(Change::Replaced));
+        let away = Change::Definition(rename("t", "u"));
+        assert_eq!(filter.definition(rename("t", "u")), Some(away));
+        assert_eq!(filter.definition(rename("u", "v")), None);
     }
 }

@@ -111,13 +111,23 @@ impl Rows {
     }
 }
 
-/// Compares the rows in the old and new leaves, which must be in row id order. `check_overflow` is set if a row may
-/// have changed although its local payload did not.
+/// How the records of two rows with the same row id are compared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Comparison {
+    /// They are equal if their local payloads and their first overflow pages are the same.
+    Local,
+    /// A row may have changed although its local payload did not.
+    Overflow,
+    /// They always differ.
+    None,
+}
+
+/// Compares the rows in the old and new leaves, which must be in row id order.
 pub(super) fn compare(
     transaction: &Transaction<'_>,
     (before, old): (&Version<'_>, &[u32]),
     (after, new): (&Version<'_>, &[u32]),
-    check_overflow: bool,
+    comparison: Comparison,
     max_locations: usize,
 ) -> Result<Rows, Error> {
     let mut rows = Rows::default();
@@ -134,7 +144,7 @@ pub(super) fn compare(
             (Ordering::Greater, _, Some(row)) => rows.add_inserted(row.location),
             (_, Some(one), Some(other)) => {
                 let (was, is) = (&one.payload, &other.payload);
-                if differ(transaction, &old, was, &new, is, check_overflow)? {
+                if differ(transaction, &old, was, &new, is, comparison)? {
                     rows.add_changed(one.location, other.location);
                 }
             }
@@ -158,12 +168,15 @@ fn differ(
     one: &Payload,
     new: &Cursor<'_, '_>,
     other: &Payload,
-    check_overflow: bool,
+    comparison: Comparison,
 ) -> Result<bool, Error> {
-    if one.total != other.total || old.local(one) != new.local(other) {
+    if comparison == Comparison::None
+        || one.total != other.total
+        || old.local(one) != new.local(other)
+    {
         return Ok(true);
     }
-    if one.overflow.is_none() || one.overflow == other.overflow && !check_overflow {
+    if one.overflow.is_none() || one.overflow == other.overflow && comparison == Comparison::Local {
         return Ok(false);
     }
     let (mut one, mut other) = (Chain::new(old.version, one), Chain::new(new.version, other));

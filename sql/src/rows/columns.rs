@@ -4,13 +4,14 @@
 //! column that was added later has its default in older rows. A REAL column may store whole numbers as integers.
 
 use std::borrow::Cow;
-use std::sync::OnceLock;
 
 use ferrolite_pager::content;
 use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::value::ValueRef;
+use ferrolite_sql_schema::constant_defaults;
+use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::Type;
 use limbo_core::{Dialect as _, SqliteDialect, Value};
 use parking_lot::Mutex;
@@ -25,10 +26,12 @@ pub struct Table {
     /// The table's columns, in order.
     pub columns: Vec<Column>,
     pub(super) has_row_ids: bool,
+    /// Whether the table has an AUTOINCREMENT key.
+    pub(super) has_counter: bool,
     sources: Vec<Source>,
     sql: String,
     /// The values of columns that were added after a row was written.
-    defaults: OnceLock<Vec<Value>>,
+    defaults: Vec<Value>,
     model: Mutex<Option<ScratchTable>>,
 }
 
@@ -79,7 +82,7 @@ impl Table {
     pub(super) fn new(entry: &SchemaEntry) -> Result<Self, Error> {
         let sql = entry.sql.clone().unwrap_or_default();
         let root = entry.root;
-        let stmt = SqliteDialect.parse_table_sql_ast(&sql)?;
+        let stmt = SqliteDialect.parse_table_sql_ast(&constant_defaults::with_quoted_words(&sql))?;
         let table = dialect::rewritten_table(stmt, root)?;
         let mut columns = Vec::with_capacity(table.columns().len());
         let mut sources = Vec::with_capacity(table.columns().len());
@@ -108,9 +111,10 @@ impl Table {
             name: entry.name.clone(),
             columns,
             has_row_ids: dialect::has_rowid(&table),
+            has_counter: Scanner::new(&sql).any(|token| token.is("autoincrement")),
             sources,
             sql,
-            defaults: OnceLock::new(),
+            defaults: (table.columns().iter().map(constant_defaults::of_column)).collect(),
             model: Mutex::default(),
         })
     }
@@ -139,15 +143,9 @@ impl Table {
     }
 
     /// Returns the value of a column in a row that predates the column.
-    pub(super) fn default(&self, column: usize) -> Result<ValueRef<'_>, Error> {
-        if self.defaults.get().is_none() {
-            let defaults = self.with_model(ScratchTable::defaults)?;
-            // If another thread was first, it has stored the same values.
-            let _ = self.defaults.set(defaults);
-        }
-        let defaults = self.defaults.get();
-        let value = defaults.and_then(|defaults| defaults.get(column));
-        Ok(value.map_or(ValueRef::Null, ValueRef::from))
+    pub(super) fn default(&self, column: usize) -> ValueRef<'_> {
+        let value = self.defaults.get(column);
+        value.map_or(ValueRef::Null, ValueRef::from)
     }
 
     /// Returns all values of the row with this record.
@@ -170,7 +168,7 @@ impl Table {
                 Source::Generated => ValueRef::Null,
                 Source::Record { place, is_real } => match stored.get(*place) {
                     Some(value) => shown(*value, *is_real),
-                    None => self.default(column)?,
+                    None => self.default(column),
                 },
             });
         }
@@ -187,7 +185,7 @@ impl Table {
     }
 }
 
-fn shown(value: content::Value<'_>, is_real: bool) -> ValueRef<'_> {
+pub(super) fn shown(value: content::Value<'_>, is_real: bool) -> ValueRef<'_> {
     match value {
         content::Value::Null => ValueRef::Null,
         // Only exactly representable values are stored as integers.

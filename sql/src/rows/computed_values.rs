@@ -1,4 +1,4 @@
-//! Computation of the values that records do not store: generated columns and defaults.
+//! Computation of the values that records do not store: generated columns.
 //!
 //! The engine evaluates them in an in-memory scratch table with the same columns and no constraints.
 
@@ -11,13 +11,12 @@ use ferrolite_sql_dialect::guard_functions;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::value::ValueRef;
 use ferrolite_sql_text::literal;
-use limbo_core::{Connection, Dialect as _, LimboError, MemoryIO, SqliteDialect, Statement, Value};
+use limbo_core::{Dialect as _, LimboError, MemoryIO, SqliteDialect, Statement, Value};
 use turso_parser::ast::{
     Cmd, ColumnConstraint, CreateTableBody, GeneratedColumnType, Name, QualifiedName, Stmt,
 };
 
 pub(super) struct ScratchTable {
-    connection: Arc<Connection>,
     insert: Statement,
     select: Statement,
     delete: Statement,
@@ -64,7 +63,7 @@ impl ScratchTable {
                         *typ = Some(GeneratedColumnType::Virtual);
                         true
                     }
-                    ColumnConstraint::Default(_) | ColumnConstraint::Collate { .. } => true,
+                    ColumnConstraint::Collate { .. } => true,
                     _ => false,
                 });
             match is_generated {
@@ -88,19 +87,9 @@ impl ScratchTable {
             insert: guard_functions(connection.prepare(insert)?)?,
             select: guard_functions(connection.prepare(select)?)?,
             delete: connection.prepare("DELETE FROM model")?,
-            connection,
             written,
             generated,
         })
-    }
-
-    /// Returns the defaults of all columns.
-    pub(super) fn defaults(&mut self) -> Result<Vec<Value>, Error> {
-        let insert = self
-            .connection
-            .prepare("INSERT INTO model DEFAULT VALUES")?;
-        guard_functions(insert)?.run_ignore_rows()?;
-        self.only_row()
     }
 
     /// Returns and deletes the only row.

@@ -5,11 +5,12 @@
 //! cannot be explained in this way is treated as a different table.
 
 use ferrolite_pager::validate::SchemaEntry;
-use ferrolite_sql_dialect::ddl::is_equivalent_renamed;
 use ferrolite_sql_syntax::parser::schema_text::Columns;
+use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
 
 use super::columns::Table;
+use super::renames::{self, Rename};
 
 /// The changes to the columns of a table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -38,6 +39,9 @@ impl Steps {
                 };
                 next += 1;
                 if was.name.eq_ignore_ascii_case(&column.name) {
+                    if was.name != column.name {
+                        steps.renamed.push((was.name.clone(), column.name.clone()));
+                    }
                     break Some(next - 1);
                 }
                 match (is_in(new, &was.name), is_kept) {
@@ -80,23 +84,33 @@ impl Steps {
     }
 
     /// Returns the statements that transform the old table into the new one, or `None` if the steps do not.
-    /// `is_renamed` recognizes all renames, including those in other tables.
+    /// `renames` includes those in other tables.
     pub(super) fn prove(
         &self,
         old: &SchemaEntry,
         new: &SchemaEntry,
-        is_renamed: impl Fn(&str, &str) -> bool,
+        renames: &[Rename<'_>],
     ) -> Option<Vec<String>> {
         let (from, to) = (old.sql.as_deref()?, new.sql.as_deref()?);
         let name = literal::identifier(&new.name);
         let mut statements = Vec::new();
-        if !old.name.eq_ignore_ascii_case(&new.name) {
+        // ALTER TABLE can neither drop the last column nor change only the case of a table's name.
+        self.columns.iter().flatten().next()?;
+        if old.name != new.name {
+            if old.name.eq_ignore_ascii_case(&new.name) {
+                return None;
+            }
             statements.push(format!(
                 "ALTER TABLE {} RENAME TO {name}",
                 literal::identifier(&old.name)
             ));
         }
-        let mut text = from.to_owned();
+        let (mut text, columns) = (from.to_owned(), Columns::of(from)?);
+        let definitions = (0..).map_while(|column| Some((column, columns.definition(column)?)));
+        let mut dropped = definitions.filter(|(column, _)| !self.columns.contains(&Some(*column)));
+        if !self.dropped.is_empty() && dropped.any(|(_, it)| has_word(it, &["primary", "unique"])) {
+            return None;
+        }
         for column in &self.dropped {
             text = Columns::of(&text)?.without(column)?;
             statements.push(format!(
@@ -111,9 +125,37 @@ impl Steps {
         let added = self.columns.iter().enumerate();
         for (column, _) in added.filter(|(_, was)| was.is_none()) {
             let definition = Columns::of(to)?.definition(column)?.to_owned();
+            if !can_add(&definition, old.root != new.root) {
+                return None;
+            }
             text = Columns::of(&text)?.with(&definition)?;
             statements.push(format!("ALTER TABLE {name} ADD COLUMN {definition}"));
         }
-        is_equivalent_renamed(&text, to, is_renamed).then_some(statements)
+        renames::explain(renames, &text, to).then_some(statements)
     }
+}
+
+fn has_word(definition: &str, words: &[&str]) -> bool {
+    Scanner::new(definition).skip(1).any(|it| it.is_any(words))
+}
+
+/// Returns whether ADD COLUMN accepts this definition for a table with rows. The old rows of a table that
+/// `is_rebuilt` need not satisfy its constraints.
+fn can_add(definition: &str, is_rebuilt: bool) -> bool {
+    let tokens = || Scanner::new(definition).skip(1);
+    let default = tokens().skip_while(|it| !it.is("default")).skip(1);
+    let mut default = default.filter(|it| !it.is_any(&["+", "-"])).peekable();
+    let is_parenthesized = default.next_if(|it| it.is("(")).is_some();
+    let value = default.next();
+    let times = ["current_date", "current_time", "current_timestamp"];
+    let is_constant = !value.is_some_and(|it| it.is_any(&times))
+        && (!is_parenthesized || default.next().is_some_and(|it| it.is(")")));
+    let mut pairs = tokens().zip(tokens().skip(1));
+    let is_required = pairs.any(|(one, other)| one.is("not") && other.is("null"));
+    let has_value =
+        value.is_some_and(|it| !it.is("null")) || !is_rebuilt && has_word(definition, &["as"]);
+    is_constant
+        && (has_value || !is_required)
+        && !has_word(definition, &["primary", "unique", "stored"])
+        && !(is_rebuilt && has_word(definition, &["check"]))
 }

@@ -62,7 +62,12 @@
 //! 1. dropped objects, altered tables and new tables;
 //! 2. deleted rows of all tables, then updated rows, then inserted rows;
 //! 3. new indexes, which may be valid only with these rows, then views, and triggers, which must not fire for these
-//!    rows.
+//!    rows;
+//! 4. the rows of shadow tables, in the same order as other rows;
+//! 5. statements that set AUTOINCREMENT counters, statistics, `user_version` and `application_id`.
+//!
+//! Release 0.3.0 reports only the first three groups. The others follow them, so that an event has the same number on
+//! all nodes during an upgrade.
 //!
 //! The replica is assumed to have no triggers at that time, and its foreign keys to be off or deferred. All values and
 //! names are those after the transaction: an old row is reported with the table's new columns.
@@ -74,13 +79,15 @@
 //! **An import** is compared with the previous content, so unchanged data is not reported. If too much has changed to
 //! report row by row, there is a single event, [`Event::Replaced`].
 //!
-//! The internal tables of SQLite and of the engine, such as `sqlite_sequence`, are not reported. Of a virtual
-//! table, only the creation, renaming and removal are reported, and nothing of its shadow tables.
+//! **A virtual table** is reported as its definition and the rows of its shadow tables, which hold its whole state.
+//! Its own rows would not suffice: a contentless index has none, and external content need not match its index.
 
 mod columns;
 mod computed_values;
 mod infer_alter;
+mod metadata;
 mod plan;
+mod renames;
 mod schemas;
 mod virtual_tables;
 
@@ -92,6 +99,7 @@ use ferrolite_pager::changes::{Changes, Known, Place, When};
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::value::ValueRef;
 
+use metadata::Metadata;
 use plan::{Compared, Plan, Tables};
 
 pub use ferrolite_pager::changes::{State, Transaction};
@@ -112,8 +120,9 @@ pub enum Operation {
     Delete,
 }
 
-/// The type of a schema object.
+/// The type of a schema object, or of other metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
 pub enum Kind {
     /// A table.
     Table,
@@ -123,6 +132,12 @@ pub enum Kind {
     View,
     /// A trigger.
     Trigger,
+    /// The AUTOINCREMENT counter of a table.
+    Sequence,
+    /// The statistics of a table, which ANALYZE collects.
+    Statistics,
+    /// `user_version` or `application_id`.
+    Pragma,
 }
 
 impl Kind {
@@ -137,6 +152,9 @@ impl Kind {
             Self::Index => "index",
             Self::View => "view",
             Self::Trigger => "trigger",
+            Self::Sequence => "sequence",
+            Self::Statistics => "statistics",
+            Self::Pragma => "pragma",
         }
     }
 }
@@ -169,9 +187,9 @@ pub struct Definition {
     pub kind: Kind,
     /// The object's name after the change.
     pub name: String,
-    /// The table that the object belongs to, or a table's own name.
+    /// The table that the object belongs to, or a table's own name. Empty for statistics and pragmas.
     pub table: String,
-    /// The statement that has the same effect on a replica: CREATE, ALTER TABLE or DROP.
+    /// The statement that has the same effect on a replica.
     pub statement: String,
     /// The object's definition in `sqlite_schema` after the transaction, unless it was dropped.
     pub text: Option<String>,
@@ -217,6 +235,7 @@ pub struct Row<'e> {
 pub struct Reader {
     known: Known,
     tables: Tables,
+    metadata: Metadata,
     max_ranges: usize,
 }
 
@@ -225,6 +244,7 @@ impl Default for Reader {
         Self {
             known: Known::default(),
             tables: Tables::default(),
+            metadata: Metadata::default(),
             max_ranges: Self::MAX_RANGES,
         }
     }
@@ -262,35 +282,19 @@ impl Reader {
         let changes = Changes::new(*transaction, &mut self.known).map_err(failed)?;
         let mut plan = Plan::new(&changes, &mut self.tables)?;
         if !plan.find_rows(&changes, self.max_ranges)? {
+            self.metadata = Metadata::default();
             return each(Event::Replaced);
-        }
-        for definition in &plan.first {
-            each(Event::Definition(definition))?;
         }
         let mut emitter = Emitter {
             changes: &changes,
             records: Default::default(),
             each,
         };
-        for table in &plan.tables {
-            for place in table.rows.deleted() {
-                emitter.emit(table, Some(place), None)?;
-            }
-        }
-        for table in &plan.tables {
-            for (from, to) in table.rows.changed() {
-                emitter.emit(table, Some(from), Some(to))?;
-            }
-        }
-        for table in &plan.tables {
-            for place in table.rows.inserted() {
-                emitter.emit(table, None, Some(place))?;
-            }
-        }
-        for definition in &plan.last {
-            each(Event::Definition(definition))?;
-        }
-        Ok(())
+        emitter.definitions(&plan.first)?;
+        emitter.rows(&plan.tables)?;
+        emitter.definitions(&plan.last)?;
+        emitter.rows(&plan.shadows)?;
+        emitter.definitions(&self.metadata.statements(transaction, &changes, &plan)?)
     }
 }
 
@@ -302,6 +306,14 @@ fn failed(error: PagerError) -> Error {
     }
 }
 
+/// Unlike `==`, distinguishes 0.0 from -0.0.
+fn is_same(values: (&ValueRef<'_>, &ValueRef<'_>)) -> bool {
+    match values {
+        (ValueRef::Real(one), ValueRef::Real(other)) => one.to_bits() == other.to_bits(),
+        (one, other) => one == other,
+    }
+}
+
 struct Emitter<'t, E> {
     changes: &'t Changes<'t>,
     /// Buffers for the old and the new record.
@@ -310,6 +322,30 @@ struct Emitter<'t, E> {
 }
 
 impl<E: From<Error>> Emitter<'_, E> {
+    fn definitions(&mut self, definitions: &[Definition]) -> Result<(), E> {
+        let mut events = definitions.iter().map(Event::Definition);
+        events.try_for_each(&mut *self.each)
+    }
+
+    fn rows(&mut self, tables: &[Compared]) -> Result<(), E> {
+        for table in tables {
+            for place in table.rows.deleted() {
+                self.emit(table, Some(place), None)?;
+            }
+        }
+        for table in tables {
+            for (from, to) in table.rows.changed() {
+                self.emit(table, Some(from), Some(to))?;
+            }
+        }
+        for table in tables {
+            for place in table.rows.inserted() {
+                self.emit(table, None, Some(place))?;
+            }
+        }
+        Ok(())
+    }
+
     fn emit(
         &mut self,
         table: &Compared,
@@ -333,9 +369,12 @@ impl<E: From<Error>> Emitter<'_, E> {
             after.as_ref().map(|values| values.all()),
         );
         // The row was rewritten with the same values, or changed only in a dropped column.
-        if before.is_some() && before == after {
+        if let (Some(before), Some(after)) = (&before, &after)
+            && before.iter().zip(after.iter()).all(is_same)
+        {
             return Ok(());
         }
+        table.largest_id.set(table.largest_id.get().max(ids.1));
         let row = |id: Option<i64>| id.filter(|_| is.has_row_ids);
         (self.each)(Event::Row(Change {
             table: is,

@@ -2,6 +2,7 @@
 //!
 //! If the schema was not written, tables are matched by root page. Otherwise [`Schemas`] matches them.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -16,19 +17,19 @@ use super::virtual_tables::without_shadows;
 use super::{Definition, failed};
 use crate::import_check::is_internal;
 
-/// A cache of a schema's tables by root page. Tables that are not reported map to `None`.
+/// A cache of a schema's tables by root page, each with whether it is a shadow table. Internal tables map to `None`.
 #[derive(Debug, Default)]
-pub(super) struct Tables(HashMap<u32, Option<Arc<Table>>>);
+pub(super) struct Tables(HashMap<u32, Option<(Arc<Table>, bool)>>);
 
 impl Tables {
-    fn at(&mut self, schema: &Schema, root: u32) -> Result<Option<Arc<Table>>, Error> {
+    fn at(&mut self, schema: &Schema, root: u32) -> Result<Option<(Arc<Table>, bool)>, Error> {
         if let Some(table) = self.0.get(&root) {
             return Ok(table.clone());
         }
-        let mut entries = without_shadows(schema.entries());
-        let entry = entries.find(|entry| is_reported(entry) && entry.root == i64::from(root));
-        let table = entry.map(|entry| Table::new(entry).map(Arc::new));
-        let table = table.transpose()?;
+        let is_it = |entry: &&SchemaEntry| is_reported(entry) && entry.root == i64::from(root);
+        let is_shadow = without_shadows(schema.entries()).find(is_it).is_none();
+        let table = schema.entries().iter().find(is_it).map(Table::new);
+        let table = table.transpose()?.map(|table| (Arc::new(table), is_shadow));
         self.0.insert(root, table.clone());
         Ok(table)
     }
@@ -36,11 +37,19 @@ impl Tables {
 
 /// Returns whether the entry is a table whose rows are reported.
 pub(super) fn is_reported(entry: &SchemaEntry) -> bool {
-    entry.kind == "table" && entry.root > 0 && !is_internal(entry)
+    // The engine keeps the state of CREATE SEQUENCE in such a table. Earlier releases also had one for each counter.
+    let sequence = entry.name.strip_prefix("__turso_internal_seq_");
+    let is_sequence = sequence.is_some_and(|name| !name.starts_with("__turso_internal"));
+    entry.kind == "table" && entry.root > 0 && (is_sequence || !is_internal(entry))
 }
 
 /// A table with its root page.
 pub(super) type Rooted = (u32, Arc<Table>);
+
+pub(super) fn rooted(entry: &SchemaEntry) -> Result<Rooted, Error> {
+    let root = u32::try_from(entry.root).unwrap_or_default();
+    Ok((root, Arc::new(Table::new(entry)?)))
+}
 
 /// A table after the transaction, its previous version, and the rows that differ.
 #[derive(Debug)]
@@ -50,6 +59,8 @@ pub(super) struct Compared {
     /// For each new column, the position of the old column. `None` if the columns are unchanged.
     columns: Option<Vec<Option<usize>>>,
     pub(super) rows: Rows,
+    /// The largest rowid that the events so far have written.
+    pub(super) largest_id: Cell<Option<i64>>,
 }
 
 impl Compared {
@@ -63,7 +74,21 @@ impl Compared {
             after,
             columns,
             rows: Rows::default(),
+            largest_id: Cell::default(),
         }
+    }
+
+    /// Returns the table before the transaction, unless it is new.
+    pub(super) fn old(&self) -> Option<&Table> {
+        self.before.as_ref().map(|(_, table)| &**table)
+    }
+
+    /// Returns whether a column was dropped, so that equal records can have different values.
+    pub(super) fn has_lost_columns(&self) -> bool {
+        let (Some(columns), Some(old)) = (&self.columns, self.old()) else {
+            return false;
+        };
+        columns.iter().flatten().count() < old.columns.len()
     }
 
     /// Returns the table as it is reported.
@@ -77,17 +102,16 @@ impl Compared {
         record: &'r [u8],
         row_id: i64,
     ) -> Result<Values<'r>, Error> {
-        let (new, old) = (self.shown(), self.before.as_ref());
-        let old = old.map_or(new, |(_, old)| old);
-        let stored = old.stored(record, row_id)?;
+        let new = self.shown();
+        let stored = self.old().unwrap_or(new).stored(record, row_id)?;
         let Some(columns) = &self.columns else {
             return new.complete(stored);
         };
         let columns = columns.iter().enumerate().map(|(column, was)| {
             let was = was.and_then(|was| stored.get(was)).copied();
-            was.map_or_else(|| new.default(column), Ok)
+            was.unwrap_or_else(|| new.default(column))
         });
-        new.complete(columns.collect::<Result<_, _>>()?)
+        new.complete(columns.collect())
     }
 }
 
@@ -98,6 +122,7 @@ pub(super) struct Plan {
     pub(super) tables: Vec<Compared>,
     /// The schema changes that are reported after the rows.
     pub(super) last: Vec<Definition>,
+    pub(super) shadows: Vec<Compared>,
 }
 
 impl Plan {
@@ -106,9 +131,13 @@ impl Plan {
         let mut plan = Self::default();
         if Arc::ptr_eq(old, new) {
             for root in changes.touched() {
-                if let Some(table) = tables.at(new, root)? {
+                if let Some((table, is_shadow)) = tables.at(new, root)? {
                     let before = Some((root, Arc::clone(&table)));
-                    plan.tables.push(Compared::new(before, (root, table), None));
+                    let compared = Compared::new(before, (root, table), None);
+                    match is_shadow {
+                        true => plan.shadows.push(compared),
+                        false => plan.tables.push(compared),
+                    }
                 }
             }
             return Ok(plan);
@@ -126,9 +155,12 @@ impl Plan {
         max_ranges: usize,
     ) -> Result<bool, Error> {
         let mut left = max_ranges;
-        for table in &mut self.tables {
+        for table in self.tables.iter_mut().chain(&mut self.shadows) {
             let before = table.before.as_ref().map(|(root, _)| *root);
-            let found = changes.rows(before, Some(table.after.0), left);
+            let found = match before.filter(|_| table.has_lost_columns()) {
+                Some(before) => changes.all_rows(before, table.after.0, left),
+                None => changes.rows(before, Some(table.after.0), left),
+            };
             table.rows = match found {
                 Err(PagerError::TooLarge { .. }) => return Ok(false),
                 found => found.map_err(failed)?,

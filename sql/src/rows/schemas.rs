@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use ferrolite_pager::changes::{Changes, When};
 use ferrolite_pager::validate::SchemaEntry;
-use ferrolite_sql_dialect::ddl::is_equivalent_renamed;
 use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
 
-use super::columns::Table;
 use super::infer_alter::Steps;
-use super::plan::{Compared, Plan, Rooted, is_reported};
-use super::virtual_tables::{Differences, without_shadows};
+use super::plan::{Compared, Plan, Rooted, is_reported, rooted};
+use super::renames::{self, Rename, text};
+use super::virtual_tables::{Differences, Shadow, shadow_names, without_shadows};
 use super::{Definition, Kind, Operation, failed};
 use crate::import_check::is_internal;
 
@@ -26,11 +26,30 @@ struct Pair<'c> {
     new: &'c SchemaEntry,
 }
 
-/// A table whose definition has changed, with the candidate explanations.
-struct Altered {
+/// A table whose definition has changed.
+struct Altered<'c> {
+    pair: Pair<'c>,
     before: Rooted,
     after: Rooted,
+    /// The candidate explanations, the best one last. Without any, the table is recreated.
     guesses: Vec<Steps>,
+    /// The statements of that explanation, once it is verified.
+    statements: Vec<String>,
+}
+
+impl Altered<'_> {
+    fn renames(&self) -> impl Iterator<Item = Rename<'_>> {
+        let Pair { old, new } = self.pair;
+        self.guesses.last().into_iter().flat_map(|steps| {
+            let columns = steps.renamed.iter().map(|(from, to)| Rename {
+                table: &old.name,
+                is_column: true,
+                old: from,
+                new: to,
+            });
+            columns.chain(Rename::of_table(old, new))
+        })
+    }
 }
 
 /// The schema before and after a transaction.
@@ -44,11 +63,6 @@ pub(super) struct Schemas<'c, 't> {
 
 fn folded(entry: &SchemaEntry) -> String {
     entry.name.to_ascii_lowercase()
-}
-
-fn made(entry: &SchemaEntry) -> Result<Rooted, Error> {
-    let root = u32::try_from(entry.root).unwrap_or_default();
-    Ok((root, Arc::new(Table::new(entry)?)))
 }
 
 impl<'c, 't> Schemas<'c, 't> {
@@ -98,121 +112,176 @@ impl<'c, 't> Schemas<'c, 't> {
     }
 
     /// Guesses how the old table was altered.
-    fn altered(&self, pair: Pair<'_>) -> Result<Option<Altered>, Error> {
-        let (before, after) = (made(pair.old)?, made(pair.new)?);
+    fn altered(&self, pair: Pair<'c>) -> Result<Altered<'c>, Error> {
+        let (before, after) = (rooted(pair.old)?, rooted(pair.new)?);
         let mut guesses: Vec<Steps> = Steps::between(&before.1, &after.1).into_iter().collect();
         if let Some(steps) = guesses.first().filter(|steps| !steps.renamed.is_empty()) {
-            guesses.push(steps.clone().without_names(&before.1));
+            guesses.insert(0, steps.clone().without_names(&before.1));
         }
         // Releases up to 0.1 stored WITHOUT ROWID tables by key. Their rows cannot be compared.
-        let has_rows = self
-            .changes
-            .has_row_ids(When::Before, before.0)
-            .map_err(failed)?
-            && self
-                .changes
-                .has_row_ids(When::After, after.0)
-                .map_err(failed)?;
-        Ok(has_rows.then_some(Altered {
+        let has_ids = |when, root| self.changes.has_row_ids(when, root).map_err(failed);
+        if !has_ids(When::Before, before.0)? || !has_ids(When::After, after.0)? {
+            guesses.clear();
+        }
+        Ok(Altered {
+            pair,
             before,
             after,
             guesses,
-        }))
+            statements: Vec::new(),
+        })
+    }
+
+    /// Returns the comparison of two tables with the same columns, unless their pages are the same too.
+    fn compared(&self, Pair { old, new }: Pair<'_>) -> Result<Option<Compared>, Error> {
+        if old.root == new.root && !self.touched.contains(&new.root) {
+            return Ok(None);
+        }
+        let (root, table) = (u32::try_from(old.root).unwrap_or_default(), rooted(new)?);
+        let before = Some((root, Arc::clone(&table.1)));
+        Ok(Some(Compared::new(before, table, None)))
     }
 
     /// Adds the differences between the schemas to the plan.
     pub(super) fn compare(&self, plan: &mut Plan) -> Result<(), Error> {
-        let (pairs, gone, mut come) = self.pairs();
-        // The old names of the tables that were dropped or must be recreated.
-        let mut remade: HashSet<String> = gone.iter().map(|entry| folded(entry)).collect();
+        let (pairs, mut gone, mut come) = self.pairs();
         let mut altered = Vec::new();
-        let mut renamed = HashSet::new();
-        for pair in pairs {
-            let Pair { old, new } = pair;
-            if old.sql == new.sql && old.name.eq_ignore_ascii_case(&new.name) {
-                let is_touched = old.root != new.root || self.touched.contains(&new.root);
-                if is_touched {
-                    let table = made(new)?;
-                    let root = u32::try_from(old.root).unwrap_or_default();
-                    let before = Some((root, Arc::clone(&table.1)));
-                    plan.tables.push(Compared::new(before, table, None));
-                }
-                continue;
+        for pair in &pairs {
+            match pair.old.sql == pair.new.sql && folded(pair.old) == folded(pair.new) {
+                true => plan.tables.extend(self.compared(*pair)?),
+                false => altered.push(self.altered(*pair)?),
             }
-            let found = self.altered(pair)?;
-            let steps = found.iter().flat_map(|found| &found.guesses);
-            let columns = steps.flat_map(|steps| &steps.renamed);
-            renamed.extend(columns.map(|(old, new)| (old.to_lowercase(), new.to_lowercase())));
-            renamed.insert((old.name.to_lowercase(), new.name.to_lowercase()));
-            altered.push((pair, found));
         }
         let virtual_tables = Differences::between(self.old, self.new);
-        for entry in virtual_tables.dropped {
-            plan.first.push(dropped(Kind::Table, entry));
-        }
+        let renamed = virtual_tables.renamed.iter();
+        let mut renames: Vec<_> = renamed
+            .filter_map(|it| Rename::of_table(it.0, it.1))
+            .collect();
+        verify(&mut altered, &pairs);
+        renames.extend(altered.iter().flat_map(Altered::renames));
+
         let mut alters = Vec::new();
-        for (old, new) in virtual_tables.renamed {
-            renamed.insert((old.name.to_lowercase(), new.name.to_lowercase()));
+        for &(old, new) in &virtual_tables.renamed {
             let [from, to] = [old, new].map(|entry| literal::identifier(&entry.name));
-            alters.push((
-                Pair { old, new },
-                vec![format!("ALTER TABLE {from} RENAME TO {to}")],
-            ));
+            let statement = format!("ALTER TABLE {from} RENAME TO {to}");
+            alters.push((Pair { old, new }, vec![statement]));
         }
-        let is_renamed =
-            |old: &str, new: &str| renamed.contains(&(old.to_lowercase(), new.to_lowercase()));
-        for (pair, found) in altered {
-            let Pair { old, new } = pair;
-            let proved = found.and_then(|found| {
-                let mut guesses = found.guesses.iter();
-                let proved = guesses.find_map(|steps| {
-                    Some((steps.columns.clone(), steps.prove(old, new, is_renamed)?))
-                });
-                Some((found.before, found.after, proved?))
-            });
-            let Some((before, after, (columns, statements))) = proved else {
-                remade.insert(folded(old));
-                plan.first.push(dropped(Kind::Table, old));
-                come.push(new);
+        let mut recreated = Vec::new();
+        for table in &altered {
+            let Some(steps) = table.guesses.last() else {
+                recreated.push(table.pair.old);
+                come.push(table.pair.new);
                 continue;
             };
-            alters.push((pair, statements));
-            let compared = Compared::new(Some(before), after, Some(columns));
-            plan.tables.push(compared);
+            alters.push((table.pair, table.statements.clone()));
+            let (before, after) = (table.before.clone(), table.after.clone());
+            let columns = Some(steps.columns.clone());
+            plan.tables
+                .push(Compared::new(Some(before), after, columns));
         }
+        gone.splice(
+            0..0,
+            virtual_tables.dropped.iter().copied().chain(recreated),
+        );
+        // The old names of the tables that are dropped.
+        let mut remade: HashSet<String> = gone.iter().map(|entry| folded(entry)).collect();
+        remade.extend(gone.iter().flat_map(|entry| shadow_names(entry)));
+        let mut shadows = Vec::new();
+        for shadow in virtual_tables.shadows(self.old, self.new) {
+            shadows.extend(self.shadow(&shadow, &mut remade, plan)?);
+        }
+
+        // ALTER TABLE fails while any view or trigger is invalid, as it may be in the middle of other changes.
+        let checks_schema =
+            !renames.is_empty() || plan.tables.iter().any(Compared::has_lost_columns);
+        let is_rebuilt = |(pair, _): &(Pair<'_>, _)| pair.old.root != pair.new.root;
+        let (mut drops, mut parts) = self.parts(&remade, &renames, false);
+        let is_mixed = !(gone.is_empty() && come.is_empty() && virtual_tables.created.is_empty())
+            || drops.iter().any(|it| it.kind == Kind::View)
+            || alters.iter().any(is_rebuilt);
+        if checks_schema && (is_mixed || self.has_missing_tables()) {
+            (drops, parts) = self.parts(&remade, &renames, true);
+        }
+        (plan.first, plan.last) = (drops, parts);
         let drops = gone.iter().map(|entry| dropped(Kind::Table, entry));
         plan.first.extend(drops);
-        let parts = self.parts(&remade, is_renamed);
-        plan.first.splice(0..0, parts.0);
-        plan.last = parts.1;
         for (Pair { new, .. }, statements) in order_renames(alters) {
             let change = |statement| Definition {
                 deed: Operation::Update,
-                ..defined(Kind::Table, new, statement)
+                statement,
+                ..created(Kind::Table, new)
             };
             plan.first.extend(statements.into_iter().map(change));
         }
         for entry in come {
-            let statement = entry.sql.clone().unwrap_or_default();
-            plan.first.push(defined(Kind::Table, entry, statement));
-            plan.tables.push(Compared::new(None, made(entry)?, None));
+            plan.first.push(created(Kind::Table, entry));
+            plan.tables.push(Compared::new(None, rooted(entry)?, None));
         }
         // An FTS4 table may take its columns from a new content table.
-        for entry in virtual_tables.created {
-            let statement = entry.sql.clone().unwrap_or_default();
-            plan.first.push(defined(Kind::Table, entry, statement));
-        }
+        let tables = virtual_tables.created.iter();
+        plan.first.extend(tables.map(|it| created(Kind::Table, it)));
+        plan.first.extend(shadows);
         Ok(())
+    }
+
+    /// Plans the comparison of a shadow table. Returns the statements for a table that was created, altered or dropped
+    /// without its virtual table.
+    fn shadow(
+        &self,
+        shadow: &Shadow<'_>,
+        remade: &mut HashSet<String>,
+        plan: &mut Plan,
+    ) -> Result<Vec<Definition>, Error> {
+        let body = |entry| text(entry).split_once('(').map(|(_, body)| body);
+        if let (Some(old), Some(new)) = (shadow.old, shadow.new)
+            && body(old) == body(new)
+        {
+            plan.shadows.extend(self.compared(Pair { old, new })?);
+            return Ok(Vec::new());
+        }
+        remade.extend(shadow.old.map(folded));
+        let is_kept = shadow.is_initial && shadow.is_in_replica && shadow.new.is_some();
+        let mut statements = Vec::new();
+        if shadow.is_in_replica && !is_kept {
+            statements.push(drop_of(Kind::Table, &shadow.name, shadow.owner));
+        }
+        if let Some(new) = shadow.new {
+            statements.extend((!is_kept).then(|| Definition {
+                table: shadow.owner.to_owned(),
+                ..created(Kind::Table, new)
+            }));
+            plan.shadows.push(Compared::new(None, rooted(new)?, None));
+        }
+        Ok(statements)
+    }
+
+    /// Returns whether a view or trigger appears to use a table that the old schema lacks.
+    fn has_missing_tables(&self) -> bool {
+        let names: HashSet<String> = self.old.iter().map(folded).collect();
+        let mut users = self
+            .old
+            .iter()
+            .filter(|it| it.root == 0 && it.kind != "table");
+        users.any(|entry| {
+            let tokens: Vec<_> = Scanner::new(text(entry)).collect();
+            let mut pairs = tokens.iter().zip(tokens.iter().skip(1));
+            pairs.any(|(before, name)| {
+                before.is_any(&["from", "join", "into"])
+                    && !name.is("(")
+                    && !names.contains(&name.value().to_ascii_lowercase())
+            })
+        })
     }
 
     /// Returns the dropped and the new indexes, views and triggers. Those of a recreated table are dropped with it.
     fn parts(
         &self,
         remade: &HashSet<String>,
-        is_renamed: impl Fn(&str, &str) -> bool + Copy,
+        renames: &[Rename<'_>],
+        keeps_only_indexes: bool,
     ) -> (Vec<Definition>, Vec<Definition>) {
         let parts = |entries: &'c [SchemaEntry]| {
-            let parts = without_shadows(entries).filter_map(|entry| {
+            let parts = entries.iter().filter_map(|entry| {
                 let kind = Kind::of(&entry.kind).filter(|kind| *kind != Kind::Table)?;
                 (entry.sql.is_some() && !is_internal(entry)).then_some((kind, entry))
             });
@@ -237,15 +306,12 @@ impl<'c, 't> Schemas<'c, 't> {
         for (kind, old) in sorted {
             let goes_along = kind != Kind::View && remade.contains(&old.table.to_ascii_lowercase());
             let key = (kind, folded(old));
-            let same = known.get(&key).filter(|new| {
-                let texts = (old.sql.as_deref(), new.sql.as_deref());
-                old.sql == new.sql
-                    || matches!(texts, (Some(old), Some(new)) if is_equivalent_renamed(old, new, is_renamed))
-            });
-            if goes_along {
+            let may_keep = kind == Kind::Index || !keeps_only_indexes;
+            let is_same = |new: &&SchemaEntry| may_keep && renames::preserve(renames, old, new);
+            if goes_along && may_keep {
                 continue;
             }
-            if same.is_some() {
+            if known.get(&key).is_some_and(is_same) {
                 kept.insert(key);
                 continue;
             }
@@ -258,33 +324,73 @@ impl<'c, 't> Schemas<'c, 't> {
         let mut come: Vec<Definition> = new
             .iter()
             .filter(|(kind, entry)| !kept.contains(&(*kind, folded(entry))))
-            .map(|(kind, entry)| defined(*kind, entry, entry.sql.clone().unwrap_or_default()))
+            .map(|(kind, entry)| created(*kind, entry))
             .collect();
         come.sort_by_key(|definition| definition.kind);
         (gone, come)
     }
 }
 
-fn dropped(kind: Kind, entry: &SchemaEntry) -> Definition {
-    let word = kind.to_string().to_uppercase();
-    Definition {
-        deed: Operation::Delete,
-        text: None,
-        ..defined(
-            kind,
-            entry,
-            format!("DROP {word} {}", literal::identifier(&entry.name)),
-        )
+/// Discards guesses until the best one of each table is verified. A table's definition may rely on renames in others.
+fn verify(altered: &mut [Altered<'_>], pairs: &[Pair<'_>]) {
+    let new_names: HashMap<_, _> = altered
+        .iter()
+        .map(|it| (folded(it.pair.old), folded(it.pair.new)))
+        .filter(|(old, new)| old != new)
+        .collect();
+    loop {
+        let renames: Vec<_> = altered.iter().flat_map(Altered::renames).collect();
+        let prove = |table: &Altered<'_>| {
+            let Pair { old, new } = table.pair;
+            let first = new_names.get(&folded(old));
+            let chain = std::iter::successors(first, |name| new_names.get(*name));
+            let is_cyclic = chain.take(new_names.len()).any(|name| *name == folded(old));
+            let is_missed = |it: Rename<'_>| {
+                pairs
+                    .iter()
+                    .any(|child| it.is_missed_by(child.new, &new.name))
+            };
+            let steps = table.guesses.last()?;
+            let statements = steps.prove(old, new, &renames)?;
+            (!is_cyclic && !table.renames().any(is_missed)).then_some(statements)
+        };
+        let proofs: Vec<_> = altered.iter().map(prove).collect();
+        let mut is_settled = true;
+        for (table, proof) in altered.iter_mut().zip(proofs) {
+            match proof {
+                Some(statements) => table.statements = statements,
+                None => is_settled &= table.guesses.pop().is_none(),
+            }
+        }
+        if is_settled {
+            return;
+        }
     }
 }
 
-fn defined(kind: Kind, entry: &SchemaEntry, statement: String) -> Definition {
+fn dropped(kind: Kind, entry: &SchemaEntry) -> Definition {
+    drop_of(kind, &entry.name, &entry.table)
+}
+
+fn drop_of(kind: Kind, name: &str, table: &str) -> Definition {
+    let word = kind.to_string().to_uppercase();
+    Definition {
+        deed: Operation::Delete,
+        kind,
+        name: name.to_owned(),
+        table: table.to_owned(),
+        statement: format!("DROP {word} {}", literal::identifier(name)),
+        text: None,
+    }
+}
+
+fn created(kind: Kind, entry: &SchemaEntry) -> Definition {
     Definition {
         deed: Operation::Insert,
         kind,
         name: entry.name.clone(),
         table: entry.table.clone(),
-        statement,
+        statement: text(entry).to_owned(),
         text: entry.sql.clone(),
     }
 }
@@ -299,7 +405,7 @@ fn order_renames<'c>(mut alters: Vec<(Pair<'c>, Vec<String>)>) -> Vec<(Pair<'c>,
                 .filter(|(other, _)| !std::ptr::eq(other.old, pair.old));
             !others.any(|(other, _)| other.old.name.eq_ignore_ascii_case(&pair.new.name))
         };
-        // Two tables that swap names in one transaction are matched with each other, so there is no cycle.
+        // Tables whose renames form a cycle are recreated instead.
         let next = alters.iter().position(is_free).unwrap_or(0);
         done.push(alters.swap_remove(next));
     }

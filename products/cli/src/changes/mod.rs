@@ -184,11 +184,19 @@ async fn follow(client: &Client, args: &ChangesArgs, history: Option<History>) -
             ChangesFormat::Sql if event.change == Change::Replaced => {
                 return Err(Error::advised(
                     format!(
-                        "the transaction at {} changed too much of {} to be listed row by row",
+                        "the changes of the transaction at {} to {} cannot be listed row by row",
                         event.full_position(),
                         args.database
                     ),
                     "export the database again, and resume from the position of that export",
+                ));
+            }
+            ChangesFormat::Sql if let Some(table) = sql::unidentified(&event.change) => {
+                return Err(Error::advised(
+                    format!(
+                        "SQL cannot identify a changed row of {table}: it has neither an accessible rowid nor a whole key"
+                    ),
+                    "select all columns of its primary key, or use --format json",
                 ));
             }
             ChangesFormat::Sql => script.add(event.full_position(), &event.change),

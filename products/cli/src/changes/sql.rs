@@ -22,6 +22,18 @@ pub fn statement(change: &Change) -> String {
     }
 }
 
+/// Returns the table of a changed row that no statement can identify.
+pub(super) fn unidentified(change: &Change) -> Option<&str> {
+    let Change::Row(change) = change else {
+        return None;
+    };
+    let (table, row) = (&change.table, change.before.as_ref()?);
+    let values = table.columns.iter().zip(&row.values);
+    let mut key = values.filter(|(column, _)| column.key.is_some()).peekable();
+    let has_key = key.peek().is_some() && key.all(|(_, value)| *value != Value::Null);
+    (!has_key && row_id(table, row).is_none()).then_some(&table.name)
+}
+
 fn of_row(change: &RowChange) -> String {
     let table = &change.table;
     let name = identifier(&table.name);
@@ -37,9 +49,7 @@ fn of_row(change: &RowChange) -> String {
 
 /// Returns the names and literals of a row's writable columns, including its rowid.
 fn fields(table: &ChangedTable, row: &ChangedRow) -> Vec<(String, String)> {
-    let row_id = row
-        .row_id
-        .map(|row_id| (row_id_name(table).to_owned(), row_id.to_string()));
+    let row_id = row_id(table, row).map(|(name, id)| (name.to_owned(), id.to_string()));
     let columns = table.columns.iter().zip(&row.values);
     let columns = columns.filter(|(column, _)| !column.is_generated);
     let columns = columns.map(|(column, value)| (identifier(&column.name), written(value)));
@@ -48,13 +58,19 @@ fn fields(table: &ChangedTable, row: &ChangedRow) -> Vec<(String, String)> {
 
 /// Returns the condition that identifies the old row.
 fn key(table: &ChangedTable, row: &ChangedRow) -> String {
-    if let Some(row_id) = row.row_id {
-        return format!("{}={row_id}", row_id_name(table));
+    if let Some((name, id)) = row_id(table, row) {
+        return format!("{name}={id}");
     }
     let columns = table.columns.iter().zip(&row.values);
     let keys = columns.filter(|(column, _)| column.key.is_some());
-    let keys =
-        keys.map(|(column, value)| format!("{} IS {}", identifier(&column.name), written(value)));
+    let keys = keys.map(|(column, value)| {
+        let term = format!("{} IS {}", identifier(&column.name), written(value));
+        match value {
+            // The key may have a stricter collation than its column. Only the first term is sure to use the index.
+            Value::Text(_) => format!("{term} AND {term} COLLATE BINARY"),
+            _ => term,
+        }
+    });
     keys.collect::<Vec<_>>().join(" AND ")
 }
 
@@ -66,16 +82,14 @@ fn written(value: &Value) -> String {
     }
 }
 
-/// Returns a name for the rowid that no column shadows.
-fn row_id_name(table: &ChangedTable) -> &'static str {
+/// Returns a row's rowid, with a name for it that no column shadows.
+fn row_id(table: &ChangedTable, row: &ChangedRow) -> Option<(&'static str, i64)> {
     let is_free = |name: &&str| {
         let mut columns = table.columns.iter();
         columns.all(|column| !column.name.eq_ignore_ascii_case(name))
     };
-    ["rowid", "_rowid_", "oid"]
-        .into_iter()
-        .find(is_free)
-        .unwrap_or("rowid")
+    let name = ["rowid", "_rowid_", "oid"].into_iter().find(is_free);
+    name.zip(row.row_id)
 }
 
 #[cfg(test)]
@@ -136,6 +150,34 @@ mod tests {
         );
     }
 
+    /// A row needs a rowid that has a name, or a whole key without NULL.
+    #[test]
+    fn rows_that_cannot_be_identified() {
+        for (key, row_id, value, is_identified) in [
+            (None, Some(1), Value::Integer(1), false),
+            (Some(0), Some(1), Value::Null, false),
+            (Some(0), Some(1), Value::Integer(1), true),
+            (None, None, Value::Integer(1), false),
+        ] {
+            let columns = [("rowid", key), ("_ROWID_", None), ("oid", None)];
+            let change = Change::Row(RowChange {
+                table: Arc::new(ChangedTable {
+                    name: "t".to_owned(),
+                    columns: columns.map(|(name, key)| column(name, key, false)).to_vec(),
+                }),
+                before: Some(ChangedRow {
+                    row_id,
+                    values: vec![value; 3],
+                }),
+                after: None,
+            });
+            assert_eq!(unidentified(&change).is_none(), is_identified);
+            if is_identified {
+                assert_eq!(statement(&change), r#"DELETE FROM "t" WHERE "rowid" IS 1"#);
+            }
+        }
+    }
+
     /// Stored strings are neither executed as SQL nor truncated when the script is run.
     #[test]
     fn texts_stay_texts() {
@@ -154,8 +196,8 @@ mod tests {
         });
         assert_eq!(
             statement(&change),
-            "DELETE FROM \"t\" WHERE \"k\" IS CAST(X'6100' AS TEXT);\n\
-             INSERT OR REPLACE INTO \"t\"(\"k\",\"v\") VALUES(CAST(X'6100' AS TEXT),replace('b\\r\n','\\r',char(13)))"
+            "DELETE FROM \"t\" WHERE \"k\" IS replace('a\\0','\\0',char(0)) AND \"k\" IS replace('a\\0','\\0',char(0)) COLLATE BINARY;\n\
+             INSERT OR REPLACE INTO \"t\"(\"k\",\"v\") VALUES(replace('a\\0','\\0',char(0)),replace('b\\r\n','\\r',char(13)))"
         );
     }
 }

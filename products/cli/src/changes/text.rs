@@ -12,7 +12,7 @@ pub(super) fn line(event: &ChangeEvent) -> String {
     let what = match &event.change {
         Change::Row(row) => of_row(row),
         Change::Definition(definition) => definition.statement.clone(),
-        _ => "too many changes to list: read the database again".to_owned(),
+        _ => "the changes cannot be listed: read the database again".to_owned(),
     };
     format!(
         "{}  {time}  {}",

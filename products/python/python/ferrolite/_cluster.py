@@ -35,7 +35,7 @@ class Change(NamedTuple):
     before: dict[str, Any] | None = None
     after: dict[str, Any] | None = None
     sql: str | None = None
-    """The statement of a schema change."""
+    """The statement of a schema change. It may also set a counter, statistics or a pragma."""
 
 
 class ChangeFeed:

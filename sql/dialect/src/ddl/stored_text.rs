@@ -113,11 +113,7 @@ pub fn is_equivalent_renamed(
     other: &str,
     is_renamed: impl Fn(&str, &str) -> bool,
 ) -> bool {
-    let meaning = |text: &str| match parsed(text)? {
-        stmt @ Stmt::CreateTable { .. } => Some(crate::rewritten_table(stmt, 1).ok()?.to_sql()),
-        stmt => Some(stmt.to_string()),
-    };
-    let (Some(one), Some(other)) = (meaning(one), meaning(other)) else {
+    let (Some(one), Some(other)) = (normalized(one), normalized(other)) else {
         return false;
     };
     let (mut one, mut other) = (Scanner::new(&one), Scanner::new(&other));
@@ -126,7 +122,7 @@ pub fn is_equivalent_renamed(
             (None, None) => return true,
             (Some(one), Some(other)) => {
                 let (one, other) = (one.value(), other.value());
-                if !one.eq_ignore_ascii_case(&other) && !is_renamed(&one, &other) {
+                if one != other && !is_renamed(&one, &other) {
                     return false;
                 }
             }

@@ -37,6 +37,28 @@ fn values_are_those_of_sql() {
     );
 }
 
+/// Another column's default may be invalid, or fail a generated column.
+#[test]
+fn older_rows_have_the_converted_default() {
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE t(a INTEGER PRIMARY KEY, j DEFAULT '{', g AS (j ->> 'n'))");
+    replicated.run("INSERT INTO t VALUES (1, '{}')");
+    for column in [
+        "b DECIMAL DEFAULT '5.00'",
+        "c TEXT DEFAULT \"false\"",
+        "d REAL DEFAULT 2",
+        "e TEXT DEFAULT -1.50",
+    ] {
+        replicated.run(&format!("ALTER TABLE t ADD COLUMN {column}"));
+    }
+    replicated.events();
+    replicated.run("DELETE FROM t");
+    assert_eq!(
+        replicated.events(),
+        ["-t 1: 1|'{}'|NULL|5|'false'|2.0|'-1.5'"]
+    );
+}
+
 /// Rows that predate a column have its default, whether or not they were written since.
 #[test]
 fn columns_come_and_go() {
@@ -89,29 +111,116 @@ fn tables_without_rowid_are_known_by_their_key() {
     assert_eq!(replicated.events(), ["-kv: 'a'|3", "+kv: 'c'|3"]);
 }
 
-/// Shadow tables are never reported, unlike ordinary tables with similar names.
+/// The replica can search a virtual table, whatever its content. The rows of shadow tables follow all others.
 #[test]
-fn virtual_tables_report_only_their_definitions() {
+fn virtual_tables_are_reported_with_their_shadow_tables() {
     let mut replicated = Replicated::new(4096);
-    let unchanged = |sql| (sql, vec![sql]);
-    for (sql, expected) in [
-        unchanged("CREATE TABLE f_content(a)"),
-        unchanged("CREATE VIRTUAL TABLE F USING fts5(a, content=f_content)"),
-        unchanged("CREATE VIRTUAL TABLE r USING rtree(id, x0, x1)"),
-        unchanged("CREATE TABLE r_data(a)"),
-        unchanged("CREATE VIEW v AS SELECT id FROM r"),
-        ("INSERT INTO f_content VALUES (7)", vec!["+f_content 1: 7"]),
-        ("INSERT INTO f(f) VALUES ('rebuild')", vec![]),
-        ("INSERT INTO r VALUES (1, 2, 3)", vec![]),
-        unchanged(r#"ALTER TABLE "r" RENAME TO "s""#),
-        ("INSERT INTO s VALUES (2, 2, 3)", vec![]),
-        ("VACUUM", vec![]),
-        unchanged(r#"DROP TABLE "F""#),
-        unchanged("CREATE TABLE f_data(a)"),
-        ("INSERT INTO f_data VALUES (8)", vec!["+f_data 1: 8"]),
+    for sql in [
+        "CREATE VIRTUAL TABLE F USING fts5(a, content=f_content)",
+        "CREATE TABLE f_content(a)",
+        "CREATE VIRTUAL TABLE n USING fts4(a, content='')",
+        "CREATE VIRTUAL TABLE r USING rtree(id, x0, x1)",
+        "INSERT INTO n(docid, a) VALUES (4, 'bee')",
+        "INSERT INTO r VALUES (1, 2, 3)",
+        "ALTER TABLE r RENAME TO s",
+        "INSERT INTO s VALUES (2, 2, 3)",
+        "VACUUM",
     ] {
         replicated.run(sql);
-        assert_eq!(replicated.events_only(), expected, "{sql}");
+        replicated.events();
+    }
+    for sql in [
+        "BEGIN",
+        "INSERT INTO f_content VALUES ('hive')",
+        "INSERT INTO f(f) VALUES ('rebuild')",
+        "CREATE INDEX i ON f_content(a)",
+        "COMMIT",
+    ] {
+        replicated.run(sql);
+    }
+    assert_eq!(
+        replicated.events()[..2],
+        ["+f_content 1: 'hive'", "CREATE INDEX i ON f_content(a)"]
+    );
+    let search = "SELECT rowid FROM f('hive') UNION ALL SELECT docid FROM n WHERE n MATCH 'bee' \
+                  UNION ALL SELECT sum(id) FROM s WHERE x0 < 5";
+    assert_eq!(replicated.rows_of_copy(search), ["1", "4", "3"]);
+    replicated.run("DROP TABLE f");
+    assert_eq!(replicated.events(), [r#"DROP TABLE "F""#]);
+}
+
+/// A counter is reported only if the replica's inserts do not produce it.
+#[test]
+fn counters_and_header_fields() {
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT)");
+    replicated.events();
+    let set = |value| format!("UPDATE sqlite_sequence SET seq = {value} WHERE name = 't'");
+    for (script, expected) in [
+        ("INSERT INTO t VALUES (3)", "+t 3: 3".to_owned()),
+        (
+            "INSERT INTO t VALUES (7); DELETE FROM t WHERE id = 7",
+            set(7),
+        ),
+        (
+            "UPDATE t SET id = 9",
+            format!("-t 3: 3; +t 9: 9; {}", set(7)),
+        ),
+        (
+            "ALTER TABLE t RENAME TO u",
+            r#"ALTER TABLE "t" RENAME TO "u""#.to_owned(),
+        ),
+        (
+            "PRAGMA user_version = -7",
+            "PRAGMA user_version = -7".to_owned(),
+        ),
+        (
+            "PRAGMA application_id = 5",
+            "PRAGMA application_id = 5".to_owned(),
+        ),
+    ] {
+        replicated.commit(script);
+        assert_eq!(replicated.events().join("; "), expected);
+    }
+}
+
+/// Each second transaction resembles an ALTER TABLE, or no change at all, that has another effect.
+#[test]
+fn similar_states_are_distinguished() {
+    let rebuild = |columns, values| {
+        format!(
+            "CREATE TABLE n({columns}); INSERT INTO n SELECT {values} FROM t; DROP TABLE t; ALTER TABLE n RENAME TO t"
+        )
+    };
+    for (setup, change) in [
+        ("UPDATE t SET b = 0.0", "UPDATE t SET b = -0.0"),
+        ("SELECT 1", "ALTER TABLE t RENAME COLUMN a TO A"),
+        ("SELECT 1", &rebuild("a, c INTEGER", "*")),
+        ("SELECT 1", &rebuild("a, b, c UNIQUE", "*, 3")),
+        ("SELECT 1", &rebuild("a, b, c NOT NULL", "*, 3")),
+        (
+            "CREATE VIEW v AS SELECT 'a'",
+            "DROP VIEW v; CREATE VIEW v AS SELECT 'A'",
+        ),
+        (
+            "CREATE INDEX i ON t(a)",
+            "ALTER TABLE t RENAME TO u; DROP INDEX i; CREATE TABLE t(a, b); CREATE INDEX i ON t(a)",
+        ),
+        (
+            "CREATE TABLE c(a REFERENCES t)",
+            "DROP TABLE t; CREATE TABLE u(a, b)",
+        ),
+        (
+            "CREATE TABLE u(a, b)",
+            "ALTER TABLE t RENAME TO x; ALTER TABLE u RENAME TO t; ALTER TABLE x RENAME TO u; CREATE TABLE x(a)",
+        ),
+    ] {
+        let mut replicated = Replicated::new(4096);
+        replicated.commit(&format!(
+            "CREATE TABLE t(a, b); INSERT INTO t VALUES (1, 2); {setup}"
+        ));
+        replicated.commit(change);
+        replicated.compare();
     }
 }
 

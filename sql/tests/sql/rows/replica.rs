@@ -176,6 +176,17 @@ impl Replicated {
             .unwrap_or_else(|error| panic!("{sql}: {error}"));
     }
 
+    /// Runs statements in one transaction.
+    pub fn commit(&mut self, script: &str) {
+        for sql in format!("BEGIN; {script}; COMMIT").split(';') {
+            self.run(sql);
+        }
+    }
+
+    pub fn rows_of_copy(&mut self, sql: &str) -> Vec<String> {
+        self.copy.all(sql)
+    }
+
     /// Runs a statement that may fail.
     pub fn attempt(&mut self, sql: &str) -> Result<(), Error> {
         let (_, committed) = self.source.run(sql, &[])?;
@@ -236,16 +247,19 @@ impl Replicated {
         std::mem::take(&mut self.events)
     }
 
-    /// Returns the events since the last call, for a database whose virtual tables the replica cannot fill.
-    pub fn events_only(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.events)
-    }
-
     pub fn compare(&mut self) {
-        let objects = "SELECT type, name, tbl_name FROM sqlite_schema WHERE type != 'trigger' AND name NOT LIKE 'sqlite_%' ORDER BY 1, 2";
-        assert_eq!(self.source.all(objects), self.copy.all(objects));
-        let tables =
-            "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'";
+        for query in [
+            "SELECT type, name, tbl_name, replace(replace(sql, ' ', ''), '\"', '') FROM sqlite_schema \
+             WHERE type != 'trigger' AND name NOT LIKE 'sqlite_%' ORDER BY 1, 2",
+            "SELECT * FROM sqlite_sequence ORDER BY 1",
+            "PRAGMA user_version",
+            "PRAGMA application_id",
+        ] {
+            let [source, copy] = [&mut self.source, &mut self.copy]
+                .map(|it| it.run(query, &[]).map(|it| it.0).unwrap_or_default());
+            assert_eq!(source, copy, "{query}");
+        }
+        let tables = "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0 AND name NOT LIKE 'sqlite_%'";
         for table in self.source.all(tables) {
             let table = table.trim_matches('\'').replace('"', "\"\"");
             let columns = format!("SELECT name, type, pk FROM pragma_table_xinfo('{table}')");

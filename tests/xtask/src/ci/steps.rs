@@ -87,6 +87,7 @@ pub const STEPS: &[Step] = &[
     step("random SQL",                Always,   Computing, TestBuild, "tests/workloads/beside-sqlite --seeds 100"),
     step("respelled SQL",             Always,   Computing, TestBuild, "tests/workloads/beside-sqlite --respelled --first 5000 --seeds 12"),
     step("changes of SQLite",         Always,   Computing, TestBuild, r#"CHANGES="$examples/changes" tests/workloads/changes-on-sqlite"#),
+    step("copies of a feed",          Always,   Computing, TestBuild, r#"tests/workloads/changes-copy "$target/debug/ferrolite""#),
     step("recorded SQL answers",      Always,   Computing, Nothing,   "tests/sql/run --verify-recording"),
     step("site",                      Always,   Computing, Nothing,   r#"docs/site/build "$target/site""#),
     step("licenses",                  Always,   Computing, Nothing,   "tests/build/release/dependencies"),
