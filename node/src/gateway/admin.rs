@@ -34,10 +34,11 @@ const PUBLIC_FIELDS: [&str; 8] = [
     "leader",
 ];
 /// The error messages in a node's status. They can name any database.
-const ERROR_TEXTS: [&str; 4] = [
+const ERROR_TEXTS: [&str; 5] = [
     "/halted",
     "/backup/trouble",
     "/webhook/error",
+    "/webhook/ignored",
     "/webhook/last_gap",
 ];
 /// How long a leader waits to confirm its leadership before it lists the members anyway.

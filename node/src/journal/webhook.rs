@@ -34,6 +34,8 @@ pub(crate) struct Delivery {
     pub(crate) gaps: u64,
     /// A description of the last gap.
     pub(crate) last_gap: Option<String>,
+    /// A description of the databases that are not delivered because the configuration names none.
+    pub(crate) ignored: Option<String>,
 }
 
 fn whole_seconds<S: Serializer>(lag: &Duration, serializer: S) -> Result<S::Ok, S::Error> {

@@ -93,6 +93,9 @@ pub enum Error {
     /// Committed writes do not reach the continuous backup, for this reason.
     #[error("the backup has stopped: {0}")]
     BackupStopped(String),
+    /// The webhook delivers none of the databases, as this message explains.
+    #[error("{0}")]
+    WebhookUnused(String),
     /// A follower rejects the leader's transaction, because its database has another state.
     #[error(
         "replication is blocked: a database has different states on the leader and a follower; see their logs"

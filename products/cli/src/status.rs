@@ -43,7 +43,8 @@ applied, and \"free\" is its free disk space. Without a leader, the membership i
 know it.
 
 The exit status is 0 if a majority of the voters is reachable and agrees on the leader. It is 1 otherwise, and also \
-if there are two leaders, the nodes belong to different clusters, or the continuous backup has stopped.")]
+if there are two leaders, the nodes belong to different clusters, the continuous backup has stopped, or a webhook \
+ignores all databases.")]
 pub struct StatusArgs {
     /// Where the cluster is.
     #[command(flatten)]
@@ -116,6 +117,9 @@ impl Status {
             .any(|it| it.pointer("/state_mismatches/blocking") == Some(&Json::Bool(true)))
         {
             return Err(Error::StateMismatch);
+        }
+        if let Some(reason) = webhook::unused(states(&self.probe)) {
+            return Err(Error::WebhookUnused(reason.to_owned()));
         }
         let stop = backup_states(&self.probe).stop();
         stop.map_or(Ok(()), |(reason, _)| Err(Error::BackupStopped(reason)))

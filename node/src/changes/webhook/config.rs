@@ -25,6 +25,8 @@ pub struct WebhookConfig {
     /// Identifies this feed to the receiver and within the cluster.
     pub(super) service: String,
     pub(super) database: String,
+    /// The configuration names no database.
+    pub(super) is_database_implied: bool,
     pub(super) only_row_ids: bool,
     pub(super) tables: Option<Regex>,
     pub(super) trusted: Option<PathBuf>,
@@ -181,6 +183,7 @@ impl WebhookConfig {
         Ok(Self {
             endpoint: (!is_printed).then_some(file.endpoint),
             service: file.service_id,
+            is_database_implied: file.database.is_none(),
             database: file.database.unwrap_or_else(|| "default".to_owned()),
             only_row_ids: file.row_ids_only,
             tables: tables.map_err(|error| Invalid {

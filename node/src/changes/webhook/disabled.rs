@@ -6,12 +6,17 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use crate::error::Error;
 use crate::peers::Peering;
 use crate::replica::handle::Handle;
 
 /// A webhook cannot be configured.
 #[derive(Debug, Clone)]
 pub(crate) enum WebhookConfig {}
+
+pub(crate) fn check(_: &Handle, config: &WebhookConfig) -> Result<(), Error> {
+    match *config {}
+}
 
 pub(crate) async fn until_begun(_: &Handle, _: Option<watch::Receiver<bool>>) {}
 

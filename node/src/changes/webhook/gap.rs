@@ -19,6 +19,9 @@ pub(super) enum Reason {
     /// A transaction changed too much to be listed row by row.
     #[error("the transaction is too large to list row by row")]
     Replaced,
+    /// A table was dropped, renamed or altered, which the format has no event for.
+    #[error("a schema change has affected rows")]
+    Schema,
 }
 
 /// The changes after one position, up to and including another.

@@ -5,6 +5,7 @@
 //! messages. Changes that the leader lacks come from [another node](source). Those that are skipped are reported as a [gap].
 
 mod config;
+mod coverage;
 mod gap;
 mod payload;
 mod progress;
@@ -20,6 +21,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 pub use self::config::WebhookConfig;
+use self::coverage::Coverage;
+pub(crate) use self::coverage::check;
 use self::gap::{Gap, Reason};
 use self::payload::{Message, Sender};
 use self::source::{Source, Sources};
@@ -61,7 +64,7 @@ pub(crate) async fn run(peering: Arc<Peering>, config: WebhookConfig, begun: wat
             webhook.set_behind(None);
             webhook.update(|state| {
                 (state.delivers, state.source) = (false, None);
-                (state.consecutive_failures, state.error) = (0, None);
+                (state.consecutive_failures, state.error, state.ignored) = (0, None, None);
             });
         }
         let mut status = handle.status.clone();
@@ -99,6 +102,7 @@ async fn deliver(
         has_posted: false,
         gaps: Vec::new(),
         gaps_due: Instant::now(),
+        coverage: Coverage::default(),
     };
     deliverer.advance(position);
     let sources = Sources {
@@ -177,6 +181,7 @@ struct Deliverer<'p> {
     gaps: Vec<Gap>,
     /// When they are sent on their own, unless changes carry them first.
     gaps_due: Instant,
+    coverage: Coverage,
 }
 
 impl Deliverer<'_> {
@@ -282,7 +287,10 @@ impl Deliverer<'_> {
                 self.advance(FullPosition { position, history });
             }
             if messages.is_empty() && self.gaps.is_empty() {
-                succeeded(self.handle);
+                match self.coverage.refresh(self.handle, self.config).await? {
+                    Some(reason) => failed(self.handle, reason),
+                    None => succeeded(self.handle),
+                }
             }
             return Ok(());
         }
@@ -306,12 +314,14 @@ impl Deliverer<'_> {
             let (Some(oldest), Some(last)) = (batch.first(), batch.last()) else {
                 continue;
             };
-            for replaced in batch.iter().filter(|message| message.is_replaced) {
-                self.report(Gap {
-                    reason: Reason::Replaced,
-                    after: Position::after(replaced.index.saturating_sub(1)).into(),
-                    through: replaced.position,
-                });
+            for message in batch {
+                if let Some(reason) = message.omission(self.config) {
+                    self.report(Gap {
+                        reason,
+                        after: Position::after(message.index.saturating_sub(1)).into(),
+                        through: message.position,
+                    });
+                }
             }
             if let Some(body) = self.envelope(batch) {
                 let committed = Duration::from_micros(oldest.time);

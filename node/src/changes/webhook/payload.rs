@@ -6,15 +6,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_backup::http::{Body, Connections};
+use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_tls::{ClientCredentials, Files};
 use ferrolite_wire::changes::json::base64;
-use ferrolite_wire::changes::{Change, ChangedRow, Changes, FullPosition, History, RowChange};
+use ferrolite_wire::changes::{
+    Change, ChangedRow, Changes, Definition, FullPosition, History, RowChange,
+};
 use ferrolite_wire::{Value, ValueRef};
 use hyper::{Request, Uri};
 use serde::{Serialize, Serializer};
 
 use super::WebhookConfig;
-use super::gap::Gap;
+use super::gap::{Gap, Reason};
+use crate::changes::filter::{former_name, owner};
 use crate::options::ChangePositions;
 
 /// All changes of a transaction.
@@ -24,7 +28,9 @@ pub(super) struct Message {
     /// The message includes the last change of the transaction.
     pub(super) is_whole: bool,
     /// The transaction changed too much to be listed row by row.
-    pub(super) is_replaced: bool,
+    is_replaced: bool,
+    /// The old and new names of the tables whose rows a schema change has affected.
+    altered: Vec<String>,
     /// The position after the last of these changes.
     pub(super) position: FullPosition,
     pub(super) time: u64,
@@ -38,6 +44,7 @@ impl Message {
             index: some.index,
             is_whole: false,
             is_replaced: false,
+            altered: Vec::new(),
             position: FullPosition { position, history },
             time: some.time,
             rows: Vec::new(),
@@ -49,20 +56,39 @@ impl Message {
     pub(super) fn add(&mut self, some: Changes) {
         self.is_whole = some.is_last;
         self.position.position = some.position();
-        self.is_replaced |= some.changes.iter().any(|(_, it)| *it == Change::Replaced);
-        let rows = some
-            .changes
-            .into_iter()
-            .filter_map(|(_, change)| match change {
-                Change::Row(row) => Some(row),
-                _ => None,
-            });
-        self.rows.extend(rows);
+        for (_, change) in some.changes {
+            match change {
+                Change::Row(row) => self.rows.push(row),
+                Change::Definition(definition) if affects_rows(&definition) => {
+                    self.altered.extend(former_name(&definition));
+                    self.altered.push(definition.table);
+                }
+                Change::Definition(_) => {}
+                _ => self.is_replaced = true,
+            }
+        }
+    }
+
+    /// Returns why the events do not describe all changes to the rows that the receiver follows.
+    pub(super) fn omission(&self, config: &WebhookConfig) -> Option<Reason> {
+        if self.is_replaced {
+            return Some(Reason::Replaced);
+        }
+        let mut altered = self.altered.iter();
+        altered.any(|it| config.wants(it)).then_some(Reason::Schema)
     }
 
     pub(super) fn len(&self) -> usize {
         self.rows.len()
     }
+}
+
+/// Whether a schema change removes, moves or adds values. A new column of NULLs adds none.
+fn affects_rows(definition: &Definition) -> bool {
+    let has = |words| Scanner::new(&definition.statement).any(|token| token.is_any(words));
+    definition.kind == "table"
+        && definition.deed != "create"
+        && has(&["drop", "rename", "default", "as"])
 }
 
 #[derive(Serialize)]
@@ -96,9 +122,14 @@ struct Event<'a> {
     before: Option<BTreeMap<&'a str, Field<'a>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     after: Option<BTreeMap<&'a str, Field<'a>>>,
+    /// The columns whose strings are Base64.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    before_blobs: Vec<&'a str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    after_blobs: Vec<&'a str>,
 }
 
-/// A value, serialized as Go does.
+/// A value, serialized as Go does. Go rejects an infinity, which has the form of the change feed.
 struct Field<'a>(&'a Value);
 
 impl Serialize for Field<'_> {
@@ -109,7 +140,8 @@ impl Serialize for Field<'_> {
                 serializer.serialize_i64(integer)
             }
             ValueRef::Boolean(truth) => serializer.serialize_bool(truth),
-            ValueRef::Float(float) => serializer.serialize_f64(float),
+            ValueRef::Float(float) if float.is_finite() => serializer.serialize_f64(float),
+            ValueRef::Float(float) => serializer.collect_map([("real", float.to_string())]),
             ValueRef::Text(text) | ValueRef::Iso8601(text) => serializer.serialize_str(text),
             ValueRef::Blob(bytes) => serializer.serialize_str(&base64(bytes)),
         }
@@ -128,6 +160,12 @@ fn values<'a>(
     Some(fields.collect())
 }
 
+fn blobs<'a>(row: Option<&BTreeMap<&'a str, Field<'a>>>) -> Vec<&'a str> {
+    let fields = row.into_iter().flatten();
+    let blobs = fields.filter(|(_, field)| matches!(field.0, Value::Blob(_)));
+    blobs.map(|(name, _)| *name).collect()
+}
+
 /// Builds a request body. Returns `None` if it would have neither changes nor gaps.
 pub(super) fn envelope(
     config: &WebhookConfig,
@@ -137,22 +175,26 @@ pub(super) fn envelope(
     gaps: &[Gap],
 ) -> Option<String> {
     let groups = messages.iter().map(|message| {
-        let rows = message
-            .rows
-            .iter()
-            .filter(|row| config.wants(&row.table.name));
+        let rows = message.rows.iter().filter(|row| {
+            config.wants(&row.table.name) || owner(&row.table).is_some_and(|it| config.wants(it))
+        });
         let row_id = |row: &Option<ChangedRow>| row.as_ref().and_then(|row| row.row_id);
-        let events = rows.map(|row| Event {
-            op: match row.operation() {
-                "insert" => "INSERT",
-                "update" => "UPDATE",
-                _ => "DELETE",
-            },
-            table: &row.table.name,
-            new_row_id: row_id(&row.after),
-            old_row_id: row_id(&row.before),
-            before: values(config, row, &row.before),
-            after: values(config, row, &row.after),
+        let events = rows.map(|row| {
+            let [before, after] = [&row.before, &row.after].map(|it| values(config, row, it));
+            Event {
+                op: match row.operation() {
+                    "insert" => "INSERT",
+                    "update" => "UPDATE",
+                    _ => "DELETE",
+                },
+                table: &row.table.name,
+                new_row_id: row_id(&row.after),
+                old_row_id: row_id(&row.before),
+                before_blobs: blobs(before.as_ref()),
+                after_blobs: blobs(after.as_ref()),
+                before,
+                after,
+            }
         });
         Group {
             index: message.index,
@@ -304,9 +346,10 @@ mod tests {
             "service_id": "s",
             "node_id": "1",
             "payload": [{ "index": 3, "position": "3@00000001.00000002", "commit_timestamp": 1_757_892_884_812_603_u64, "events": [
-                { "op": "DELETE", "table": "users", "old_row_id": 6, "before": { "id": 6, "picture": "Zg==" } },
+                { "op": "DELETE", "table": "users", "old_row_id": 6, "before": { "id": 6, "picture": "Zg==" }, "before_blobs": ["picture"] },
                 { "op": "UPDATE", "table": "users", "old_row_id": 7, "new_row_id": 8,
-                  "before": { "id": 7, "picture": "" }, "after": { "id": 8, "picture": "Zm9v" } },
+                  "before": { "id": 7, "picture": "" }, "after": { "id": 8, "picture": "Zm9v" },
+                  "before_blobs": ["picture"], "after_blobs": ["picture"] },
             ]}],
         });
         assert_eq!(body(&config).unwrap(), expected);
@@ -314,7 +357,7 @@ mod tests {
         let events = &mut expected["payload"][0]["events"];
         for event in events.as_array_mut().unwrap() {
             let event = event.as_object_mut().unwrap();
-            event.retain(|name, _| !matches!(name.as_str(), "before" | "after"));
+            event.retain(|name, _| !name.starts_with("before") && !name.starts_with("after"));
         }
         assert_eq!(body(&config).unwrap(), expected);
         config.tables = Some(regex::Regex::new("^people$").unwrap());

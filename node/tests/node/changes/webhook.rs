@@ -520,3 +520,61 @@ async fn gap_after_a_restore() {
     );
     node.stop().await;
 }
+
+/// The format has no schema changes, so one that affects rows is a gap. An infinity does not become NULL.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn gap_after_a_schema_change() {
+    let root = tempfile::tempdir().unwrap();
+    let mut receiver = Gated::new(root.path(), None).await;
+    let builder = builder(1, root.path(), Options::default()).bootstrap();
+    let node = start(&builder.post_changes(receiver.posts.clone())).await;
+    let writer = client(node.address()).await;
+    run(&writer, USERS).await;
+    run(&writer, "ALTER TABLE users ADD COLUMN a").await;
+    run(&writer, "INSERT INTO users(id) VALUES (1)").await;
+    assert_eq!(receiver.until(1).await, (vec![], vec![1]));
+    run(&writer, "INSERT INTO users VALUES (2, -9e999, x'00')").await;
+    let post = receiver.accepted.recv().await.unwrap();
+    let event = &post["payload"][0]["events"][0];
+    assert_eq!(event["after"]["name"], json!({"real": "-inf"}));
+    assert_eq!(event["after_blobs"], json!(["a"]));
+    run(&writer, "ALTER TABLE users RENAME TO people").await;
+    run(&writer, "INSERT INTO people(id) VALUES (3)").await;
+    assert_eq!(
+        receiver.until(3).await,
+        (vec!["schema".to_owned()], vec![3])
+    );
+    node.stop().await;
+}
+
+/// A webhook without a database fails while only other databases than `default` exist, and later names them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ignored_databases_are_reported() {
+    let (url, _taken) = receiver().await;
+    let root = tempfile::tempdir().unwrap();
+    let plain = builder(1, root.path(), Options::default()).bootstrap();
+    let posting = (plain.clone()).post_changes(WebhookConfig::read(&url).unwrap());
+    let node = start(&posting).await;
+    run(&client(node.address()).await, USERS).await;
+    eventually("the status shows the failure", async || {
+        let webhook = status(&node).await["webhook"].take();
+        let error = webhook["error"].as_str()?;
+        error.contains(r#"ignores "app""#).then_some(())
+    })
+    .await;
+    node.stop().await;
+    let refusal = posting.clone().start().await.unwrap_err().to_string();
+    assert!(refusal.contains(r#""database": "app""#), "{refusal}");
+
+    let node = start(&plain).await;
+    let writer = client(node.address()).await.with_database("default");
+    run(&writer, USERS).await;
+    node.stop().await;
+    let node = start(&posting).await;
+    eventually("the status names the database", async || {
+        let webhook = status(&node).await["webhook"].take();
+        (webhook["ignored"].is_string() && webhook["error"].is_null()).then_some(())
+    })
+    .await;
+    node.stop().await;
+}

@@ -23,6 +23,8 @@ pub(super) fn lines<'a>(states: impl Iterator<Item = &'a Json>) -> Vec<String> {
         }
     }];
     for webhook in webhooks {
+        let ignored = text(webhook, "ignored").filter(|it| Some(*it) != text(webhook, "error"));
+        lines.extend(ignored.map(str::to_owned));
         if let Some(gap) = text(webhook, "last_gap") {
             let gaps = number(webhook, "gaps");
             lines.push(format!(
@@ -31,6 +33,14 @@ pub(super) fn lines<'a>(states: impl Iterator<Item = &'a Json>) -> Vec<String> {
         }
     }
     lines
+}
+
+/// The reason why the leader's webhook delivers none of the databases.
+pub(super) fn unused<'a>(mut states: impl Iterator<Item = &'a Json>) -> Option<&'a str> {
+    states.find_map(|state| {
+        let error = state.pointer("/webhook/error")?.as_str()?;
+        (state.pointer("/webhook/ignored")? == error).then_some(error)
+    })
 }
 
 #[cfg(test)]
