@@ -170,6 +170,7 @@ pub use ferrolite_socket::address::check as check_address;
 pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};
 pub use metrics::log_queue::LogQueue;
 pub use metrics::warnings::WarningRecorder;
+pub use node::start::check_engine;
 pub use node::{Listener, Node, NodeBuilder};
 pub use options::{ChangePositions, Options};
 #[cfg(feature = "encryption")]

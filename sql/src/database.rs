@@ -114,6 +114,7 @@ impl Database {
         file: Arc<PageFile>,
         view: Arc<WalView>,
     ) -> Result<Arc<Self>, Error> {
+        crate::check_engine()?;
         ensure_first_page(&file, view.page_size())
             .map_err(|error| Error::io(&format!("creating the database file: {error}")))?;
         let io = Arc::new(EngineIo::new(name.to_owned(), file, view, environment)?);

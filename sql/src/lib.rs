@@ -90,6 +90,7 @@ pub use ferrolite_sql_runtime::budget::{
     BorrowedThread, Exceeded, Host, Limits, Memory, Resources,
 };
 pub use ferrolite_sql_runtime::context::functions::{Accumulator, Function, FunctionKind};
+pub use ferrolite_sql_runtime::engine::byte_order::check_engine;
 pub use ferrolite_sql_runtime::engine::environment::Environment;
 pub use ferrolite_sql_runtime::engine::first_page::is_unwritten;
 pub use ferrolite_sql_runtime::engine::page_caches::Caches;

@@ -26,7 +26,7 @@ mod rediscovery;
 mod removal;
 mod single_voter;
 mod spare;
-mod start;
+pub(crate) mod start;
 mod watchdog;
 
 use std::path::PathBuf;

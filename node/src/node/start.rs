@@ -43,6 +43,14 @@ use crate::web::{self, Web};
 /// Creates a node's environment for its data directory.
 pub(super) type OpenEnvironment<'a> = Box<dyn FnOnce(&Path) -> Result<Environment, Error> + 'a>;
 
+/// Checks that the SQL engine works on this machine, as every start of a node does first.
+///
+/// # Errors
+/// Returns [`Error::Options`] on a big-endian machine if the engine was built without its patch.
+pub fn check_engine() -> Result<(), Error> {
+    ferrolite_sql::check_engine().map_err(|error| Error::Options(error.to_string()))
+}
+
 impl NodeBuilder {
     /// Starts the node in the environment that `open` creates, and returns once it listens. On failure, everything already
     /// started is stopped.
@@ -50,6 +58,7 @@ impl NodeBuilder {
     /// This function must be neither generic nor `async`. Otherwise every program that starts a node would compile all the
     /// node's tasks again.
     pub(super) fn begin(&self, open: OpenEnvironment<'_>) -> Result<Node, Error> {
+        check_engine()?;
         self.check()?;
         let (layer, encryption) = self.encryption.apply(&self.directory)?;
         let path = self.directory.clone();
@@ -92,6 +101,9 @@ impl NodeBuilder {
             writes,
             jobs,
         })?;
+        if let Some(posts) = &self.posts {
+            webhook::check(&handle, posts)?;
+        }
         handle.journal.cluster.get_or_init(|| cluster.clone());
         handle.store.functions.get_or_init(|| functions);
         let has_functions = !self.functions.is_empty() || self.relay.is_some();

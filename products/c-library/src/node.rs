@@ -75,6 +75,7 @@ fn launch_locked(
     identity: &Identity,
     launch: impl FnOnce() -> Result<Node, Error>,
 ) -> Result<(Node, DirectoryLock), Error> {
+    ferrolite_node::check_engine()?;
     let directory = identity.directory();
     let lock = DirectoryLock::acquire(directory)?;
     if matches!(recovery::owner(&identity.files()), Ok(Some(_))) {

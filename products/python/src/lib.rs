@@ -42,7 +42,7 @@ mod native {
         functions::{Function, Functions, call_for_statement},
         lease::Lease,
         logging::{Logs, start_logging},
-        node::Node,
+        node::{Node, check_engine},
         session::Session,
         shortcut::{ConnectionBase, CursorBase},
         statement::{Runs, Statement, is_complete},

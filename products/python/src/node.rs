@@ -45,6 +45,13 @@ fn failure(error: Error) -> PyErr {
     }
 }
 
+/// Fails if no node can start in this build. The package calls it before it creates or locks a directory.
+#[pyfunction]
+pub(crate) fn check_engine() -> PyResult<()> {
+    let checked = ferrolite_node::check_engine();
+    checked.map_err(|error| create("server", &error.to_string(), ErrorCode::CANTOPEN))
+}
+
 /// A member of a cluster must not announce a local socket as its address. The node reports an unreadable directory.
 fn refuse_member(directory: &Path) -> PyResult<()> {
     if recovery::members(directory).is_ok_and(|members| members.len() > 1) {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::engine::byte_order::check_engine;
 use ferrolite_sql_runtime::engine::page_caches::DEFAULT_CACHE_SIZE;
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::virtual_tables::{State, module};
@@ -13,6 +14,7 @@ use super::Dialect;
 
 /// Opens an engine that cannot be attached.
 pub fn open_engine(io: Arc<dyn IO>, path: &str) -> Result<Arc<Engine>, limbo_core::LimboError> {
+    check_engine().map_err(|error| limbo_core::LimboError::InternalError(error.to_string()))?;
     module::opening(|| Engine::do_open(Arc::clone(&io), path, options()))
 }
 

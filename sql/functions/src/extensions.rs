@@ -118,6 +118,7 @@ fn vector(value: &Value) -> Option<Vector<'_>> {
 
 /// Admits the conversion to a sparse vector, which has an index and a value for each dimension that is not zero.
 pub(crate) fn admit_sparse(arguments: Arguments<'_>) -> Result {
+    vectors::require_little_endian()?;
     match vector(arguments.get(0)) {
         Some(vector) if vector.vector_type != VectorType::Float32Sparse => {
             admit_scratch(vector.dims.saturating_mul(8))

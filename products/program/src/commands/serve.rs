@@ -457,6 +457,8 @@ fn with_login(builder: NodeBuilder) -> NodeBuilder {
 }
 
 async fn serve(args: ServeArgs) -> Result<(), Error> {
+    // The directory for temporary files may be in the data directory.
+    ferrolite_node::check_engine()?;
     if let Some(file) = &args.config {
         log::info!(file:% = file.display(); "loaded the settings file");
     }

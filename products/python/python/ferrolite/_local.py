@@ -15,7 +15,7 @@ import queue
 import threading
 import time
 
-from . import _conversion, _process
+from . import _conversion, _native, _process
 from ._errors import Error, cannot_open
 from ._node import Node
 from ._ownership import OWNER_LOCK, DirectoryInUseError, FileLock, socket_address
@@ -91,6 +91,7 @@ class Directory:
 
     @staticmethod
     def open(location: str, may_create: bool, converts: bool) -> Directory:
+        _native.check_engine()
         path, state = os.path.realpath(location), _state()
         with state.lock:
             try:

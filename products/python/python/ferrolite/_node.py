@@ -95,6 +95,7 @@ class Node:
             relay=None,
             options=_arguments(options),
         )
+        _native.check_engine()
         _process.make_room(self.directory)
         try:
             if address is None:

@@ -27,15 +27,29 @@ fn is_sparse(value: &Value) -> bool {
     matches!(value, Value::Blob(blob) if blob.len() % 2 == 1 && blob.last() == Some(&SPARSE))
 }
 
-fn call_engine(
-    function: fn(&[Register]) -> Result<Value>,
-    arguments: Arguments<'_>,
-) -> Result<Value> {
+/// The engine computes with the components of a vector in native byte order.
+pub(crate) fn require_little_endian() -> Result {
     if cfg!(target_endian = "big") {
         let message =
             "sparse vectors and the Jaccard distance are not supported on a big-endian node";
         return Err(LimboError::ExtensionError(message.to_owned()));
     }
+    Ok(())
+}
+
+/// Admits `vector_concat()` and `vector_slice()`, which only copy the bytes of dense vectors.
+pub(crate) fn admit_copy(arguments: Arguments<'_>) -> Result {
+    match arguments.iter().any(is_sparse) {
+        true => require_little_endian(),
+        false => Ok(()),
+    }
+}
+
+fn call_engine(
+    function: fn(&[Register]) -> Result<Value>,
+    arguments: Arguments<'_>,
+) -> Result<Value> {
+    require_little_endian()?;
     match arguments {
         Arguments::Registers(registers) => function(registers),
         Arguments::Values(values) => {

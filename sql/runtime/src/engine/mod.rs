@@ -1,5 +1,6 @@
 //! The engine's runtime: I/O, page caches, savepoints and the write lock.
 
+pub mod byte_order;
 pub mod dependencies;
 pub mod environment;
 pub mod first_page;

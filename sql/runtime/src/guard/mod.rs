@@ -102,10 +102,6 @@ pub struct Inspected {
     pub place: Range<usize>,
 }
 
-/// The engine reads the numbers in a vector in native byte order. On a big-endian machine they are wrong, and stored
-/// vectors are not portable between the two kinds of machine.
-const VECTORS_ARE_WRONG: bool = cfg!(target_endian = "big");
-
 /// The maximum nesting depth of a statement, which is SQLite's limit for expressions.
 const MAX_DEPTH: usize = 1000;
 /// The maximum nesting depth of subqueries and parenthesized joins. Each level needs far more of the engine's stack.
@@ -139,12 +135,6 @@ fn check_nesting(sql: &str) -> Result<(Marks, Range<usize>), Error> {
     }
     if nesting.ends_early {
         return refuse("incomplete input".to_owned());
-    }
-    if VECTORS_ARE_WRONG && nesting.vectors {
-        return Err(Error::Refused(
-            "this vector function is not allowed: this node is big-endian, and the engine would return wrong results"
-                .to_owned(),
-        ));
     }
     Ok((nesting.marks, nesting.place))
 }

@@ -4,15 +4,7 @@ use std::ops::Range;
 
 use ferrolite_sql_text::lexer::{LexemeKind, Scanner, skip_empty_statements};
 
-use super::{MAX_COMPOUND, MAX_DEPTH, MAX_QUERIES, Marks, VECTORS_ARE_WRONG, Words, lowercase};
-
-/// The engine's functions that read numbers in native byte order.
-const VECTOR_FUNCTIONS: &[&str] = &[
-    "vector32_sparse",
-    "vector_distance_jaccard",
-    "vector_concat",
-    "vector_slice",
-];
+use super::{MAX_COMPOUND, MAX_DEPTH, MAX_QUERIES, Marks, Words, lowercase};
 
 /// Upper bounds for the recursion depth of the parser.
 ///
@@ -27,8 +19,6 @@ pub(super) struct Nesting {
     pub(super) compound: usize,
     /// The first statement ends with a compound operator that has no right-hand query.
     pub(super) ends_early: bool,
-    /// A vector function is called.
-    pub(super) vectors: bool,
     pub(super) marks: Marks,
     /// The statement's byte range, including its semicolon.
     pub(super) place: Range<usize>,
@@ -146,7 +136,7 @@ pub(super) fn shallow(sql: &str) -> Option<(Marks, Range<usize>)> {
     let first = tokens.next()?;
     // A trigger continues past its semicolons.
     let may_be_trigger = ["create", "explain", "query", "plan"];
-    if VECTORS_ARE_WRONG || first.kind != LexemeKind::Word || first.is_any(&may_be_trigger) {
+    if first.kind != LexemeKind::Word || first.is_any(&may_be_trigger) {
         return None;
     }
     let mut marks = Marks::default();
@@ -190,18 +180,13 @@ impl Nesting {
     fn add_statement(&mut self, tokens: &mut Scanner<'_>) -> bool {
         let mut open = vec![Depth::default()];
         let (mut queries, mut compound) = (0_usize, 0_usize);
-        let (mut may_be_vector, mut is_first) = (false, false);
+        let mut is_first = false;
         let mut is_announced = false;
         let mut before = ("", 0);
         for token in tokens.take_while(|token| token.kind != LexemeKind::Semicolon) {
             let word = token.inner();
             // A quoted name may be that of a function or a schema.
             self.marks.note(word);
-            self.vectors |= may_be_vector && word == "(";
-            may_be_vector = word.starts_with(['v', 'V'])
-                && VECTOR_FUNCTIONS
-                    .iter()
-                    .any(|function| word.eq_ignore_ascii_case(function));
             let (last, last_end) = std::mem::replace(&mut before, (token.text, token.end()));
             let was_first = std::mem::replace(&mut is_first, word == "(");
             let is_nested = open.len() > 1;

@@ -137,25 +137,6 @@ fn marks() {
     assert!(marks("CREATE TEMPORARY TABLE t(a)").temporary);
 }
 
-/// The engine's vector functions are refused on big-endian machines only. Similar names are never refused.
-#[test]
-fn vector_functions() {
-    for sql in [
-        "SELECT vector_concat(a, b) FROM t",
-        "INSERT INTO t VALUES (VECTOR32_SPARSE /* */ ('[1, 2]'))",
-        "CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; SELECT \"vector_slice\"('[1]', 0, 1); END",
-    ] {
-        assert!(Nesting::of(sql).vectors, "{sql}");
-        assert_eq!(inspect(sql).is_err(), VECTORS_ARE_WRONG, "{sql}");
-    }
-    for sql in [
-        "SELECT vector_slice FROM t WHERE (vector_slice, 1) = (2, 3)",
-        "SELECT my_vector_slice(1), vector32(a)",
-    ] {
-        assert!(!Nesting::of(sql).vectors, "{sql}");
-    }
-}
-
 /// A commit is recognized regardless of the surrounding text.
 #[test]
 fn commits() {

@@ -89,6 +89,44 @@ fn sparse_vectors_and_the_jaccard_distance() {
     ");
 }
 
+/// A view or trigger may have been created under a leader of the other byte order.
+#[test]
+fn results_are_independent_of_the_byte_order_or_rejected() {
+    let (_directory, _database, mut session) = open();
+    let sparse = "x'0000803F0000004000000000010000000200000009'";
+    let calls = [
+        ("vector_concat('[1]', vector32('[2]'))".to_owned(), true),
+        ("vector_slice('[3, 1, 2]', 1, 3)".to_owned(), true),
+        ("vector32_sparse('[1, 2]')".to_owned(), false),
+        (format!("vector_slice({sparse}, 0, 2)"), false),
+    ];
+    for (nth, (call, is_portable)) in calls.into_iter().enumerate() {
+        let hex = format!("substr(hex({call}), 1, 16)");
+        for sql in [
+            format!("CREATE VIEW v{nth} AS SELECT {hex}"),
+            format!("CREATE TABLE t{nth}(a)"),
+            format!(
+                "CREATE TRIGGER g{nth} AFTER INSERT ON t{nth} BEGIN UPDATE t{nth} SET a = {hex}; END"
+            ),
+        ] {
+            run(&mut session, &sql).unwrap();
+        }
+        let by_view = run(&mut session, &format!("SELECT * FROM v{nth}"));
+        let by_trigger = run(&mut session, &format!("INSERT INTO t{nth} VALUES (1)"))
+            .and_then(|_| run(&mut session, &format!("SELECT a FROM t{nth}")));
+        for result in [by_view, by_trigger] {
+            let expected = match is_portable || cfg!(target_endian = "little") {
+                true => "0000803F00000040",
+                false => "big-endian",
+            };
+            assert!(
+                format!("{result:?}").contains(expected),
+                "{call}: {result:?}"
+            );
+        }
+    }
+}
+
 /// Earlier releases built such indexes with the engine's functions.
 #[cfg(target_endian = "little")]
 #[test]
