@@ -8,39 +8,14 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 import sessions
+from renamings import KEYWORD, TOKEN, TYPE, VARIANTS, Variant
 
-TOKEN = re.compile(
-    r"""--[^\n]*|/\*.*?\*/|[xX]?'(?:[^']|'')*'|"(?:[^"]|"")*"|`(?:[^`]|``)*`|\[[^\]]*\]"""
-    r"|[?:@$]\w*|\.?\d[\w.]*|(?P<word>[^\W\d][\w$]*)",
-    re.DOTALL,
-)
 CREATE = re.compile(r"^((?:\s|--[^\n]*\n)*create\s+)(?=(?:table|view|trigger)\b(?!\s+(?:if not exists\s+)?\w+\.))", re.IGNORECASE)
 SCHEMA_TABLES = {"sqlite_schema": "sqlite_temp_schema", "sqlite_master": "sqlite_temp_master"}
 
-# SQLite's keywords, and the words that it recognizes only without quotes.
-KEYWORD = re.compile(
-    """abort|action|add|after|all|alter|always|analyze|and|as|asc|attach|autoincrement|before|begin|between|by|cascade|case
-    |cast|check|collate|column|commit|conflict|constraint|create|cross|current|current_date|current_time|current_timestamp
-    |database|default|deferrable|deferred|delete|desc|detach|distinct|do|drop|each|else|end|escape|except|exclude|exclusive
-    |exists|explain|fail|filter|first|following|for|foreign|from|full|generated|glob|group|groups|having|if|ignore|immediate
-    |in|index|indexed|initially|inner|insert|instead|intersect|into|is|isnull|join|key|last|left|like|limit|match
-    |materialized|natural|no|not|nothing|notnull|null|nulls|of|offset|on|or|order|others|outer|over|partition|plan|pragma
-    |preceding|primary|query|raise|range|recursive|references|regexp|reindex|release|rename|replace|restrict|returning|right
-    |rollback|row|rows|savepoint|select|set|table|temp|temporary|then|ties|to|transaction|trigger|unbounded|union|unique
-    |update|using|vacuum|values|view|virtual|when|where|window|with|without
-    |true|false|stored|strict""",
-    re.IGNORECASE | re.VERBOSE,
-)
-# Programs that quote every name do not quote types.
-TYPE = re.compile(
-    r"any|(big|small|tiny|medium)?int[28]?|integer|big|unsigned|n?(var)?char|character|varying|text|[bc]lob|real|double"
-    r"|precision|float|numeric|decimal|bool|boolean|date|datetime|time|timestamp",
-    re.IGNORECASE,
-)
 
-
-def unchanged(sql: str) -> str:
-    return sql
+def each(transform: Callable[[str], str]) -> Variant:
+    return lambda script: [transform(sql) for sql in script]
 
 
 def temporary(sql: str) -> str:
@@ -50,7 +25,7 @@ def temporary(sql: str) -> str:
 
 
 def quoted(sql: str) -> str:
-    """Puts every name in double quotes: those of tables, columns, aliases, indexes, collations and functions."""
+    """Puts every name in double quotes: those of tables, columns, aliases, indexes, collations and functions, but not types."""
     previous = ""
 
     def quote(token: re.Match[str]) -> str:
@@ -66,20 +41,26 @@ def quoted(sql: str) -> str:
 
 @dataclass(frozen=True)
 class Form:
-    """A transformation of each statement, the statements that precede each case, and the protocol."""
+    """A transformation of the statements, the statements that precede each case, and the protocol."""
 
     name: str
-    transform: Callable[[str], str] = unchanged
+    transform: Variant = list
     prelude: tuple[str, ...] = ()
     protocol: sessions.Protocol = sessions.DQLITE
+
+    @property
+    def is_replayed(self) -> bool:
+        """Whether `cargo test` runs the recorded cases in this form."""
+        return self.protocol is sessions.DQLITE and self.name not in VARIANTS
 
 
 FORMS = {
     form.name: form
     for form in (
         Form("plain"),
-        Form("temporary", temporary),
-        Form("quoted", quoted),
+        Form("temporary", each(temporary)),
+        Form("quoted", each(quoted)),
+        *(Form(name, variant) for name, variant in VARIANTS.items()),
         # SQLite ignores this PRAGMA.
         Form("unoptimized", prelude=("PRAGMA ferrolite_optimizer = OFF",)),
         Form("hrana", protocol=sessions.HRANA),
