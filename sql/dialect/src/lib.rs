@@ -49,8 +49,10 @@ mod virtual_tables;
 use std::sync::atomic::Ordering;
 
 use ferrolite_sql_bytecode::programs::Handle;
+use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_corrections::compat::upsert_subquery;
 use ferrolite_sql_corrections::virtual_table_writes::flushing;
+use ferrolite_sql_corrections::workarounds::canonical_names::{self, Respelled};
 use ferrolite_sql_corrections::workarounds::triggers;
 use ferrolite_sql_functions as functions;
 use ferrolite_sql_optimizer::access_paths::statistics;
@@ -61,7 +63,7 @@ use ferrolite_sql_schema::{autoincrement, composite_key, create_table_text, with
 use ferrolite_sql_syntax::parser::{definition, schema_text};
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Schema};
-use limbo_core::{Connection, Func, LimboError, SqliteDialect, Value};
+use limbo_core::{Connection, Func, LimboError, QueryMode, SqliteDialect, Value};
 use turso_parser::ast::{Cmd, CreateTableBody, QualifiedName, Stmt};
 
 use crate::pragma::schema_functions;
@@ -119,19 +121,16 @@ pub fn kept_table(sql: &str, name: Option<&str>) -> Result<String> {
 /// The engine's hooks; see the [module documentation](self).
 pub struct Dialect;
 
-/// Returns the tables that a client's statement may write to, if it
+/// Whether a client's statement that writes to `tables`
 /// [may violate a foreign key only temporarily](replace_reinsert::may_resolve_violation).
-pub fn may_resolve_violation(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
-    let stmt = definition(sql)?;
-    let schema = client.schema_of_target(&stmt);
-    replace_reinsert::may_resolve_violation(&schema, &stmt, client.connection.get_auto_commit())
-}
-
-/// Returns the tables that a client's statement may write to, if it [may violate](replace_reinsert::may_violate) a
-/// foreign key.
-pub fn may_violate(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
-    let stmt = definition(sql)?;
-    replace_reinsert::may_violate(&client.schema_of_target(&stmt), &stmt)
+pub fn may_resolve_violation(client: &SessionContext, sql: &str, tables: &[String]) -> bool {
+    definition(sql).is_some_and(|stmt| {
+        let (schema, commits) = (
+            client.schema_of_target(&stmt),
+            client.connection.get_auto_commit(),
+        );
+        replace_reinsert::may_resolve_violation(&schema, &stmt, tables, commits)
+    })
 }
 
 /// Runs `act` [without the foreign keys](Tree::without_keys) of a self-referencing table.
@@ -146,10 +145,13 @@ pub fn without_tree_keys<T>(
 
 /// Adjusts the program of a client's statement that has just been compiled.
 pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo) -> Result<S> {
+    // The edits must see the schema for which the program was compiled.
+    let respelled = info.corrections.respells_schema;
+    let _respelled = respelled.then(|| Respelled::new(client)).transpose()?;
     ferrolite_sql_corrections::workarounds::generated_columns::not_null::check_enforced(
         statement.get(),
     )?;
-    let statement = crate::pragma::ignored_checks::skip(statement)?;
+    let statement = crate::pragma::check_reports::edit(statement)?;
     let statement = adjust(client, statement, info)?;
     // Last of the edits that reach subprograms. It may compile further ones, which need the same edits.
     let further = |statement| adjust(client, statement, &StatementInfo::default());
@@ -162,6 +164,10 @@ pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &Statement
         true => statement,
         false => attached::program::check(client, statement, info.attached)?,
     };
+    let program = statement.get().get_program().prepared();
+    if !program.readonly && statement.get().get_query_mode() == QueryMode::Normal {
+        keys::verify(program)?;
+    }
     let actions = client.settings().foreign_key_actions();
     temporary_reload::undoable(refused_actions::edit(statement, actions)?)
 }
@@ -195,6 +201,9 @@ impl limbo_core::Dialect for Dialect {
             }
             let mut parsed = stages::parse(sql, None)?;
             replay::rewrite(parsed.0.as_mut())?;
+            if let (Some(Cmd::Stmt(stmt)), Some(session)) = (&mut parsed.0, context::current()) {
+                canonical_names::rewrite_nested(&session, stmt)?;
+            }
             return Ok(parsed);
         };
         // Other sessions may have changed the schema. The engine checks for that only after parsing.

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use ferrolite_sql_corrections::compat::upsert_subquery;
+use ferrolite_sql_corrections::workarounds::canonical_names;
 use ferrolite_sql_corrections::workarounds::evaluation::safe_plan;
 use ferrolite_sql_runtime::context::{self, temporary};
 use ferrolite_sql_runtime::virtual_tables::State;
@@ -69,6 +70,7 @@ fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
         optimizes: session.optimizes() && !temporary::hides_tables(scope.schema),
     };
     rewrites::resume(owner, &mut stmt, &scope, measured, trace)?;
+    canonical_names::rewrite_nested(session, &mut stmt)?;
     if overlay.is_some() {
         let mut info = StatementInfo::default();
         catalog.restore(&mut stmt, &mut info)?;

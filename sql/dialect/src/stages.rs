@@ -144,6 +144,7 @@ pub fn edit_input(session: &SessionContext, sql: &str) -> Result<Option<EditedTe
 
 /// Parses the first statement of a client's text, runs the remaining rules, and [reports](statement_info::report) the result.
 pub(crate) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Parsed> {
+    statement_info::retract();
     let trace = session.trace.get();
     let mut text = Text {
         sql,
@@ -179,7 +180,7 @@ pub(crate) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
         let mut info = StatementInfo::default();
         for_attached(session, home, stmt, &mut info)?;
         info.other_schemas = session.other_schemas();
-        statement_info::report(info);
+        statement_info::report(session, info)?;
         return Ok((cmd, end));
     }
 
@@ -226,7 +227,9 @@ pub(crate) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
     info.foreign_key_actions = session.settings().foreign_key_actions();
     info.schema_version = Some(schemas.main().schema_version);
     info.other_schemas = session.other_schemas();
-    statement_info::report(info);
+    drop(scope);
+    drop(schemas);
+    statement_info::report(session, info)?;
     Ok((cmd, end))
 }
 

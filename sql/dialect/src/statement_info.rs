@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use ferrolite_sql_corrections::compat::instead_of_ddl::ViewTriggers;
 use ferrolite_sql_corrections::rules::Corrections;
+use ferrolite_sql_corrections::workarounds::canonical_names::Respelled;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_schema::foreign_keys::self_referencing::Tree;
 use ferrolite_sql_syntax::ast::description::Described;
+use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::settings::ForeignKeyActions;
 
 use crate::ddl::Definition;
@@ -16,6 +18,8 @@ use crate::scoped::Scoped;
 thread_local! {
     /// The result of the last run of the pipeline within [`with_context`].
     static REPORTED: Cell<Option<StatementInfo>> = const { Cell::new(None) };
+    /// Keeps the schema respelled for that statement until the engine has compiled it.
+    static RESPELLED: Cell<Option<Respelled<Arc<SessionContext>>>> = const { Cell::new(None) };
 }
 
 /// What the rules have determined about a statement.
@@ -53,12 +57,21 @@ pub fn with_context<T>(
     text: usize,
     act: impl FnOnce() -> T,
 ) -> (T, Option<StatementInfo>) {
-    let _restore = Scoped::set(&REPORTED, None);
+    let _restore = (Scoped::set(&REPORTED, None), Scoped::set(&RESPELLED, None));
     let result = client.enter(text, act);
     (result, REPORTED.take())
 }
 
-/// Stores the result of the pipeline for the session.
-pub(crate) fn report(info: StatementInfo) {
+/// Undoes the effects of an earlier [`report`]. The engine parses a statement again if it has not found a table.
+pub(crate) fn retract() {
+    RESPELLED.take();
+}
+
+/// Stores the result of the pipeline for the session, and gives the engine the schema that the statement needs.
+pub(crate) fn report(client: &Arc<SessionContext>, info: StatementInfo) -> Result {
+    if info.corrections.respells_schema {
+        RESPELLED.set(Respelled::new(Arc::clone(client))?);
+    }
     REPORTED.set(Some(info));
+    Ok(())
 }

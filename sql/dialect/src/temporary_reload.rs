@@ -12,10 +12,14 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_runtime::virtual_tables::{Hosted, module, stand_in};
+use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::edits::respell;
+use ferrolite_sql_syntax::parser;
 use ferrolite_sql_text::literal;
-use limbo_core::schema::BTreeTable;
+use limbo_core::schema::{BTreeTable, Schema, Table};
 use limbo_core::{Connection, LimboError, MAIN_DB_ID, QueryMode, TEMP_DB_ID};
+use turso_parser::ast::{Name, Stmt};
 
 thread_local! {
     /// The tables of the [`Reload`] that is running.
@@ -41,7 +45,9 @@ impl Drop for Loading {
 
 /// The objects to remove from the engine's schema, and those to load instead.
 #[derive(Default)]
-pub(crate) struct Reload {
+pub(crate) struct Reload<'a> {
+    /// The visible schema, if the objects are loaded with [respelled](respell) columns.
+    respelled: Option<&'a Schema>,
     forgotten: Vec<Insn>,
     tables: Vec<Arc<BTreeTable>>,
     /// The rows of the tables and indexes, which are loaded together.
@@ -50,7 +56,58 @@ pub(crate) struct Reload {
     others: Vec<Insn>,
 }
 
-impl Reload {
+impl<'a> Reload<'a> {
+    pub(crate) fn new(respelled: Option<&'a Schema>) -> Self {
+        Self {
+            respelled,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the text from which the engine loads an index or a trigger.
+    fn text(&self, sql: &str) -> String {
+        let own = |name: &Name| {
+            let mut tables = self.tables.iter();
+            tables.find(|it| it.name.eq_ignore_ascii_case(name.as_str()))
+        };
+        let respelled = self.respelled.and_then(|visible| {
+            let mut stmt = parser::definition(sql)?;
+            match &mut stmt {
+                Stmt::CreateIndex {
+                    tbl_name,
+                    columns,
+                    where_clause,
+                    ..
+                } => {
+                    let keys = columns.iter_mut().map(|it| &mut it.expr);
+                    for expr in keys.chain(where_clause) {
+                        respell::expression(expr, own(tbl_name)?).ok()?;
+                    }
+                }
+                Stmt::CreateTrigger {
+                    tbl_name,
+                    event,
+                    when_clause,
+                    commands,
+                    ..
+                } => {
+                    // The stand-in table of a view is not in the visible schema.
+                    let mut rows = Scope::of(visible);
+                    let stand_in =
+                        || own(&tbl_name.name).map(|it| Arc::new(Table::BTree(Arc::clone(it))));
+                    if let Some(table) = rows.table(tbl_name).or_else(stand_in) {
+                        rows.add_row("old", Arc::clone(&table));
+                        rows.add_row("new", table);
+                    }
+                    respell::trigger(event, when_clause.as_deref_mut(), commands, &rows);
+                }
+                _ => return None,
+            }
+            Some(stmt.to_string())
+        });
+        respelled.unwrap_or_else(|| sql.to_owned())
+    }
+
     /// Removes a table, its indexes, and the triggers on any table or view of this name.
     pub(crate) fn forget_table(&mut self, name: &str) {
         self.forgotten.push(Insn::DropTable {
@@ -82,8 +139,9 @@ impl Reload {
         let [name, table] = [name, table].map(str::to_ascii_lowercase);
         let marked =
             sql.and_then(ferrolite_sql_corrections::compat::dates_in_definitions::marked_text);
-        let sql = marked.as_deref().or(sql);
-        self.rows.push(row("index", &name, &table, root_page, sql));
+        let sql = marked.as_deref().or(sql).map(|it| self.text(it));
+        self.rows
+            .push(row("index", &name, &table, root_page, sql.as_deref()));
     }
 
     /// Replaces a view.
@@ -105,12 +163,15 @@ impl Reload {
         } else {
             TEMP_DB_ID
         };
-        let row = row("trigger", name, "", 0, Some(sql));
+        let row = row("trigger", name, "", 0, Some(&self.text(sql)));
         self.others.push(load(&row, Some(target)));
     }
 
     /// Applies the change. Statements that were prepared earlier are compiled again.
-    pub(crate) fn run(self, connection: &Arc<Connection>) -> Result {
+    pub(crate) fn run(mut self, connection: &Arc<Connection>) -> Result {
+        for table in self.tables.iter_mut().filter(|_| self.respelled.is_some()) {
+            *table = Arc::new(respell::table(table)?);
+        }
         let tables = (!self.rows.is_empty()).then(|| load(&self.rows.join(", "), None));
         let instructions = self.forgotten.into_iter().chain(tables).chain(self.others);
         let _loading = Loading;

@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 
 use ferrolite_sql_corrections::compat::{instead_of_ddl, instead_of_triggers, view_columns};
 use ferrolite_sql_corrections::rules::table_stage;
+use ferrolite_sql_corrections::workarounds::canonical_names;
 use ferrolite_sql_corrections::workarounds::triggers::carriers;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::corrections::{Corrections, KeyId, TriggerForm};
@@ -56,8 +57,19 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
         client.is_on(settings::RECURSIVE_TRIGGERS)
             && !last.as_ref().is_some_and(|(it, _)| it.has_carriers)
     };
+    let is_respelled = canonical_names::is_temporary_respelled(client);
+    let needs_respelling = || {
+        let last = client
+            .temporary
+            .loaded()
+            .last
+            .as_ref()
+            .map(|(it, _)| it.is_respelled);
+        canonical_names::exist(schemas) != is_respelled.or(last).unwrap_or_default()
+    };
     let for_writes = |stmt| -> Result<Corrections> {
         Ok(Corrections {
+            is_respelled: canonical_names::exist(schemas),
             expanded: temporary_triggers::expanded(client, schemas)?,
             ..for_writes(client, own, stmt, Vec::new())?
         })
@@ -74,21 +86,32 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
         {
             for_writes(None)?
         }
+        // The statement may read temporary tables, or fire temporary triggers.
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
+            if (is_respelled.is_some() || is_reached()) && needs_respelling() =>
+        {
+            for_writes(None)?
+        }
         Stmt::Begin { .. } | Stmt::Savepoint { .. } if connection.get_auto_commit() => {
             for_writes(None)?
         }
         Stmt::DropTable { tbl_name, .. } if on_temporary => Corrections {
             hidden_keys: mismatched_keys(own, tbl_name.name.as_str()),
             corrects_tables: !table_stage::corrected(own, None)?.is_empty(),
+            is_respelled: canonical_names::exist(schemas),
             ..Corrections::default()
         },
         Stmt::DropTable { .. } if is_reached() => Corrections {
+            is_respelled: canonical_names::exist(schemas),
             trees: TriggerForm::ExactlyNamed,
             ..Corrections::default()
         },
         Stmt::DropView { .. } | Stmt::DropTrigger { .. } => Corrections::default(),
         // The engine must know all triggers to detect a duplicate name.
         Stmt::CreateTrigger { .. } if is_invalidated() => Corrections::default(),
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => return Ok(()),
+        Stmt::Commit { .. } | Stmt::Rollback { .. } | Stmt::Release { .. } => return Ok(()),
+        _ if is_respelled == Some(true) => Corrections::default(),
         _ => return Ok(()),
     };
     load(client, schemas, corrections, None)
@@ -107,6 +130,7 @@ pub fn before_emptying(client: &SessionContext, table: &str) -> Result {
     let triggers = own.get_triggers_for_table(MAIN, table);
     let corrections = Corrections {
         hidden_triggers: triggers.map(|trigger| trigger.name.clone()).collect(),
+        is_respelled: canonical_names::exist(&schemas),
         ..for_writes(client, own, None, hidden)?
     };
     load(client, &schemas, corrections, None)
@@ -272,14 +296,14 @@ fn with_keys(corrections: &Corrections, own: &Schema) -> Result<Schema> {
 }
 
 /// Builds the reload. `rows` are those of the schema table, oldest first.
-fn plan_reload(
+fn plan_reload<'a>(
     corrections: &Corrections,
-    schemas: &Schemas,
+    schemas: &'a Schemas,
     rows: &[Vec<Value>],
     views: &[String],
     trace: Option<&Trace>,
-) -> Result<Reload> {
-    let mut reload = Reload::default();
+) -> Result<Reload<'a>> {
+    let mut reload = Reload::new(corrections.is_respelled.then(|| schemas.visible()));
     for name in views {
         reload.forget_table(name);
         reload.forget_table(&stand_in::name(name));
@@ -360,7 +384,7 @@ fn plan_reload(
 /// Adds a trigger on a permanent view to the view's stand-in table.
 fn add_to_stand_in(
     corrections: &Corrections,
-    reload: &mut Reload,
+    reload: &mut Reload<'_>,
     trigger: &Trigger,
     schemas: &Schemas,
 ) -> Result {
@@ -375,7 +399,7 @@ fn add_to_stand_in(
 
 fn add_trigger(
     corrections: &Corrections,
-    reload: &mut Reload,
+    reload: &mut Reload<'_>,
     trigger: &Trigger,
     is_on_permanent: bool,
 ) {

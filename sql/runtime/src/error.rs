@@ -307,6 +307,7 @@ fn sqlite_message(error: &LimboError) -> String {
         );
     }
     let message = error.to_string();
+    let message = crate::spelling::declared(&message);
     // Some of the engine's messages end with the code, as the sqlite3 shell prints them.
     let message = message.strip_suffix(" (19)").unwrap_or(&message);
     let kinds = ["Parse error: ", "Transaction error: ", "Runtime error: "];

@@ -13,6 +13,7 @@ pub mod error;
 pub mod error_messages;
 pub mod guard;
 pub mod rule;
+pub mod spelling;
 pub mod step;
 pub mod transaction;
 pub mod value;

@@ -13,6 +13,7 @@ use crate::compat::{
     expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
 };
 use crate::workarounds::aggregates::aggregate_arguments;
+use crate::workarounds::canonical_names;
 use crate::workarounds::expression_column_names;
 use crate::workarounds::queries::{
     compound_in, in_rows, mirrored_comparisons, number_literals, subquery_affinity, union_all_limit,
@@ -29,6 +30,8 @@ pub struct Features {
     pub(crate) fallible_call: bool,
     /// A name of the rowid.
     pub(crate) rowid: bool,
+    /// A query with a column whose name is not ASCII.
+    pub(crate) accented_column: bool,
     /// A join in parentheses.
     pub(crate) nested_join: bool,
     /// A `*` in a result.
@@ -139,6 +142,7 @@ impl OwnFeatures for Features {
         self.has_aliases |= properties::members(select).any(|one| scope::has_aliases(one));
         self.alias_in_on |= result_alias_in_subquery::may_be_in_on(select, outer)?;
         self.star |= properties::has_star(select);
+        self.accented_column |= canonical_names::has_accents(select, outer, common);
         self.order_by_names |= order_by_names::may_apply(select);
         for from in from_clause::froms(select) {
             self.nested_join |= properties::has_nested_join(from);

@@ -47,6 +47,8 @@ pub struct Corrections {
     pub kept_triggers: Vec<String>,
     /// The conflict resolution that is added to the program of an INSERT.
     pub(crate) conflicts: Option<crate::workarounds::conflicts::upsert_resolution::Plan>,
+    /// The statement is compiled for a schema with [canonical names](crate::workarounds::canonical_names).
+    pub respells_schema: bool,
     /// What must be changed in the calls of triggers once the statement is compiled.
     pub edits: crate::workarounds::triggers::Edits,
 }

@@ -11,7 +11,7 @@ use super::Rewrite;
 use crate::compat::{case_sensitive_like, dates_in_definitions};
 use crate::workarounds::aggregates::aggregate_arguments;
 use crate::workarounds::conflicts::update_order;
-use crate::workarounds::triggers;
+use crate::workarounds::{canonical_names, triggers};
 
 pub(super) const WRITES: &[Rule<Rewrite<'static>>] = &[
     // After the rules that add or rename tables.
@@ -115,12 +115,21 @@ pub(super) const SESSION: &[Rule<Rewrite<'static>>] = &[
     },
 ];
 
-pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
-    name: "aggregate_arguments",
-    kind: Workaround,
-    applies: |it| it.own.added_aggregate,
-    apply: |it| match !it.is_definition() || it.features.has_query() {
-        true => it.visit(aggregate_arguments::AggregateArguments),
-        false => Ok(()),
+pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[
+    Rule {
+        name: "aggregate_arguments",
+        kind: Workaround,
+        applies: |it| it.own.added_aggregate,
+        apply: |it| match !it.is_definition() || it.features.has_query() {
+            true => it.visit(aggregate_arguments::AggregateArguments),
+            false => Ok(()),
+        },
     },
-}];
+    // Last, because all other rules work with the declared names.
+    Rule {
+        name: "canonical_names",
+        kind: Workaround,
+        applies: canonical_names::may_apply,
+        apply: canonical_names::rewrite,
+    },
+];

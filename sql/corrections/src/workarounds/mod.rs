@@ -1,6 +1,7 @@
 //! Workarounds for features that the engine implements incorrectly.
 
 pub(crate) mod aggregates;
+pub mod canonical_names;
 pub(crate) mod case_affinity;
 pub(crate) mod changed_table;
 pub(crate) mod conflicts;

@@ -20,7 +20,7 @@ use ferrolite_sql_text::literal;
 use limbo_core::schema::BTreeTable;
 use limbo_core::{Connection, Value};
 
-use super::{Pragma, ignored_checks, names, virtual_tables};
+use super::{Pragma, check_reports, names, virtual_tables};
 
 /// The number of problems that are reported by default.
 const MAX_PROBLEMS: usize = 100;
@@ -126,7 +126,7 @@ fn problems(
     let limit = limit + usize::from(table.is_some());
     let sql = format!("PRAGMA {}.{name}({limit})", literal::identifier(database));
     let _nested = Nested::part(connection);
-    let statement = ignored_checks::skip(connection.prepare_internal(sql)?)?;
+    let statement = check_reports::edit(connection.prepare_internal(sql)?)?;
     let statement = crate::edited(statement, |program| {
         restrict(program, |it| {
             !is_stand_in(it) && table.is_none_or(|table| table.eq_ignore_ascii_case(&it.name))

@@ -12,7 +12,7 @@ pub mod catalog;
 mod dbstat;
 mod defaults;
 pub(crate) mod foreign_key_check;
-pub(crate) mod ignored_checks;
+pub(crate) mod check_reports;
 mod index_columns;
 pub mod integrity_check;
 mod names;

@@ -27,6 +27,8 @@ pub struct Corrections {
     pub helpers: Vec<(String, String)>,
     pub has_stand_ins: bool,
     pub has_carriers: bool,
+    /// Columns have their [canonical spelling](crate::spelling).
+    pub is_respelled: bool,
 }
 
 /// The form in which the engine receives the client's triggers.

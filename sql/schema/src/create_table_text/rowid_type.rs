@@ -36,12 +36,12 @@ pub(super) fn edit(table: &TableText<'_>, edits: &mut Edits) {
 /// The word without its quotes, separated from its neighbours.
 fn bare(table: &TableText<'_>, word: &Word<'_>) -> String {
     let is_in_word = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii();
-    let gap = |neighbour: &str| match neighbour.starts_with(is_in_word) {
-        true => " ",
-        false => "",
-    };
-    let before = table.text(word.start.saturating_sub(1)..word.start);
-    let after = table.text(word.end()..word.end() + 1);
+    let gap = |is_adjacent: bool| if is_adjacent { " " } else { "" };
+    let before = table.text(0..word.start).ends_with(is_in_word);
+    let after = table
+        .text
+        .get(word.end()..)
+        .is_some_and(|it| it.starts_with(is_in_word));
     format!("{}{}{}", gap(before), word.value(), gap(after))
 }
 

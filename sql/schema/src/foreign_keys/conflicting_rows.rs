@@ -12,10 +12,11 @@
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
+use ferrolite_sql_syntax::ast::tables::rowid_name;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_text::literal;
-use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
+use limbo_core::schema::{BTreeTable, EXPR_INDEX_SENTINEL, Index, IndexColumn, Schema};
 use turso_parser::ast::{Expr, InsertBody, Name, Stmt, TriggerCmd};
 
 /// A unique key of a table.
@@ -43,15 +44,20 @@ pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Re
     let alias = known
         .get_rowid_alias_column()
         .and_then(|(_, column)| column.name.as_deref());
-    let rowid = alias
-        .map(literal::identifier)
-        .or_else(|| names_rowid.then(|| "rowid".to_owned()));
+    let rowid = alias.map(literal::identifier).or_else(|| {
+        rowid_name(&known)
+            .filter(|_| names_rowid)
+            .map(str::to_owned)
+    });
     if let Some(rowid) = rowid {
         let same = format!("{rowid} = NEW.{rowid}");
         keys.push(unique(vec![rowid], vec![same]));
     }
     for index in schema.get_indices(MAIN, table).filter(|it| it.unique) {
-        let columns = index.columns.iter().filter(|column| column.expr.is_none());
+        let columns = index
+            .columns
+            .iter()
+            .filter(|column| column.pos_in_table != EXPR_INDEX_SENTINEL);
         let columns = columns
             .map(|column| literal::identifier(&column.name))
             .collect();
@@ -64,7 +70,12 @@ pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Re
 fn same(table: &BTreeTable, index: &Index) -> Result<Vec<String>> {
     let mut same = Vec::new();
     for column in &index.columns {
-        let (lookup, new) = match &column.expr {
+        // A generated column has an expression too, which the engine has bound.
+        let expr = column
+            .expr
+            .as_ref()
+            .filter(|_| column.pos_in_table == EXPR_INDEX_SENTINEL);
+        let (lookup, new) = match expr {
             None => (
                 literal::identifier(&column.name),
                 given(table, &column.name),

@@ -25,12 +25,12 @@ use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal::{self, identifier};
-use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
+use limbo_core::schema::{Schema, Trigger};
 use turso_parser::ast::RefAct;
 
 use super::conflicting_rows::Unique;
 use super::trigger_text::{self, enforcing, list, parent_changes, update_of_parent};
-use super::{orphan_queries, resolved_keys};
+use super::{ResolvedKey, orphan_queries, resolved_keys};
 
 /// The triggers that the schema needs.
 pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
@@ -70,7 +70,7 @@ pub(crate) fn triggers_of_replaced(
 }
 
 /// Whether the engine finds the children of a parent by an index.
-pub(crate) fn is_found_by_index(schema: &Schema, key: &ResolvedFkRef) -> bool {
+pub(crate) fn is_found_by_index(schema: &Schema, key: &ResolvedKey) -> bool {
     let columns = &key.fk.child_columns;
     let mut indexes = schema.get_indices(MAIN, &key.child_table.name);
     indexes.any(|index| {
@@ -81,7 +81,7 @@ pub(crate) fn is_found_by_index(schema: &Schema, key: &ResolvedFkRef) -> bool {
 }
 
 /// Returns the trigger that records the children of deleted rows for an immediate, self-referencing key.
-pub(crate) fn of_tree(schema: &Schema, key: &ResolvedFkRef) -> Result<Trigger> {
+pub(crate) fn of_tree(schema: &Schema, key: &ResolvedKey) -> Result<Trigger> {
     let noted = OrphanRecorder::new(schema, key, true, RECORD_DEFERRED)?;
     let old = |column: &str| format!("OLD.{column}");
     noted.trigger("tree", "DELETE", "TRUE", old)
@@ -89,7 +89,7 @@ pub(crate) fn of_tree(schema: &Schema, key: &ResolvedFkRef) -> Result<Trigger> {
 
 /// Builds triggers that record the children which lose their parent.
 pub(crate) struct OrphanRecorder<'k> {
-    key: &'k ResolvedFkRef,
+    key: &'k ResolvedKey,
     /// The SQL function that records a key.
     note: &'static str,
     /// The query that is recorded with the key, as an SQL string literal.
@@ -102,7 +102,7 @@ pub(crate) struct OrphanRecorder<'k> {
 impl<'k> OrphanRecorder<'k> {
     pub(crate) fn new(
         schema: &Schema,
-        key: &'k ResolvedFkRef,
+        key: &'k ResolvedKey,
         by_key: bool,
         note: &'static str,
     ) -> Result<Self> {
@@ -154,24 +154,25 @@ impl<'k> OrphanRecorder<'k> {
         let (key, note, query) = (self.key, self.note, &self.query);
         let child = identifier(&key.child_table.name);
         let same = list(key, " AND ", |child, it| format!("{child} = {}", old(it)));
+        let rowid = trigger_text::rowid(&key.child_table)?;
         let (noted, end) = match self.by_key {
             true => (list(key, ", ", |_, parent| old(parent)), " LIMIT 1"),
-            false => ("rowid".to_owned(), ""),
+            false => (rowid.clone(), ""),
         };
         let command =
-            format!("SELECT {note}({query}, rowid, {noted}) FROM {child} WHERE {same}{end}");
+            format!("SELECT {note}({query}, {rowid}, {noted}) FROM {child} WHERE {same}{end}");
         let (event, when) = (format!("BEFORE {event}"), format!("({when})"));
         let name = name_of(key, name);
         enforcing(&name, &event, &key.fk.parent_table, &when, &command)
     }
 }
 
-fn name_of(key: &ResolvedFkRef, what: &str) -> String {
+fn name_of(key: &ResolvedKey, what: &str) -> String {
     trigger_text::name(key, &format!("owed_{what}"))
 }
 
 /// Returns the query for a child with a given key that no parent has.
-pub(crate) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
+pub(crate) fn of_key(database: &str, key: &ResolvedKey) -> String {
     let list = |name: &str, columns: &mut dyn Iterator<Item = &String>| {
         let same = columns.zip(1..);
         let same = same.map(|(column, nth)| format!("{name}.{} = ?{nth}", identifier(column)));
@@ -187,15 +188,16 @@ pub(crate) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
 }
 
 /// Returns the query for the child with a given rowid, if it has no parent.
-fn of_child(schema: &Schema, key: &ResolvedFkRef) -> Result<String> {
+fn of_child(schema: &Schema, key: &ResolvedKey) -> Result<String> {
     let orphans = orphan_queries::orphans_of(schema, &key.child_table, &key.fk)?;
-    Ok(format!("{orphans} AND child.rowid = ?1"))
+    let rowid = trigger_text::rowid(&key.child_table)?;
+    Ok(format!("{orphans} AND child.{rowid} = ?1"))
 }
 
 /// Adds triggers that record children which are written without a parent.
 pub(crate) fn note_children(
     schema: &Schema,
-    key: &ResolvedFkRef,
+    key: &ResolvedKey,
     note: &str,
     triggers: &mut Vec<Trigger>,
 ) -> Result {
@@ -204,13 +206,17 @@ pub(crate) fn note_children(
     let given = list(key, " AND ", |child, _| format!("NEW.{child} IS NOT NULL"));
     let same = list(key, " AND ", |child, it| format!("{it} = NEW.{child}"));
     let when = format!("{given} AND NOT EXISTS (SELECT 1 FROM {parent} WHERE {same})");
-    let command = format!("SELECT {note}({query}, NEW.rowid, NEW.rowid)");
+    let rowid = trigger_text::rowid(child)?;
+    let command = format!("SELECT {note}({query}, NEW.{rowid}, NEW.{rowid})");
     // A child whose rowid changes must be recorded again.
     let alias = child.columns().iter().filter(|it| it.is_rowid_alias());
     let alias = alias.filter_map(|column| Some(identifier(column.name.as_deref()?)));
     let columns = key.fk.child_columns.iter().map(|it| identifier(it));
     let changed: Vec<String> = columns.chain(alias).collect();
-    let update = format!("AFTER UPDATE OF {}, rowid", changed.join(", "));
+    let update = format!(
+        "AFTER UPDATE OF {}, rowid, oid, _rowid_",
+        changed.join(", ")
+    );
     for (event, what) in [("AFTER INSERT", "inserted"), (update.as_str(), "changed")] {
         let name = name_of(key, what);
         triggers.push(enforcing(&name, event, &child.name, &when, &command)?);
@@ -221,7 +227,7 @@ pub(crate) fn note_children(
 /// Adds triggers that record children whose parent is deleted or gets another key.
 pub(crate) fn note_parents(
     schema: &Schema,
-    key: &ResolvedFkRef,
+    key: &ResolvedKey,
     by_key: bool,
     note: &'static str,
     triggers: &mut Vec<Trigger>,

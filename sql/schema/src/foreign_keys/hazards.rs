@@ -30,15 +30,15 @@ fn note_triggers(client: &SessionContext, stmt: &Stmt) {
             client
                 .triggered
                 .lock()
-                .insert(tbl_name.name.as_str().to_lowercase());
+                .insert(tbl_name.name.as_str().to_ascii_lowercase());
         }
         Stmt::AlterTable(AlterTable {
             name,
             body: AlterTableBody::RenameTo(new),
         }) => {
             let mut triggered = client.triggered.lock();
-            if triggered.contains(&name.name.as_str().to_lowercase()) {
-                triggered.insert(new.as_str().to_lowercase());
+            if triggered.contains(&name.name.as_str().to_ascii_lowercase()) {
+                triggered.insert(new.as_str().to_ascii_lowercase());
             }
         }
         _ => {}

@@ -11,11 +11,11 @@
 use ferrolite_sql_functions::foreign_keys::ENFORCED;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
-use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
+use limbo_core::schema::{Schema, Trigger};
 
 use super::parent_keys::declared_actions;
 use super::trigger_text::{self, list, parent_changes, update_of_parent};
-use super::{acts, is_generated, resolved_keys};
+use super::{ResolvedKey, acts, is_generated, resolved_keys};
 
 /// The triggers that the schema needs. An update action changes the row, so its key needs none.
 pub(super) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
@@ -26,13 +26,14 @@ pub(super) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     own.map(|key| trigger(&key)).collect()
 }
 
-fn trigger(key: &ResolvedFkRef) -> Result<Trigger> {
+fn trigger(key: &ResolvedKey) -> Result<Trigger> {
     let (name, table) = (trigger_text::name(key, "own"), &key.child_table.name);
     let event = format!("AFTER {}", update_of_parent(key));
     let refers = list(key, " AND ", |child, it| format!("OLD.{it} = NEW.{child}"));
     let when = format!("({}) AND {refers} AND {ENFORCED}()", parent_changes(key));
     let sets = list(key, ", ", |child, _| format!("{child} = {child}"));
     let quoted = literal::identifier(table);
-    let command = format!("UPDATE {quoted} SET {sets} WHERE rowid = NEW.rowid");
+    let rowid = trigger_text::rowid(&key.child_table)?;
+    let command = format!("UPDATE {quoted} SET {sets} WHERE {rowid} = NEW.{rowid}");
     trigger_text::trigger(&name, &event, table, &when, &command)
 }

@@ -9,28 +9,31 @@
 //! type. The engine applies that rule when a child is written. When a parent is deleted or its key changes, however, it
 //! compares by the affinity of the child's column, and misses such children.
 //!
-//! An internal trigger, which exists only in the engine's in-memory schema, therefore rewrites their keys to the
-//! parent's value just before the change. The engine then runs the action or reports the violation. No trigger is
-//! needed where both affinities compare in the same way. Rows that REPLACE deletes fire no triggers, so for them the
-//! trigger fires for the new row, and is installed only for such statements. A generated key cannot be written, so a
-//! child that the engine would miss fails the statement.
+//! [Actions](actions) are edited to find them. For a key without an action, the engine misses them only through an
+//! index, or where the parent is TEXT. An internal trigger, which exists only in the engine's in-memory schema, then
+//! rewrites their keys to the parent's value just before the change, so that the engine reports the violation. Rows that
+//! REPLACE deletes fire no triggers, so for them the trigger fires for the new row, and is installed only for such
+//! statements. A generated key cannot be written, so a child that the engine would miss fails the statement.
+
+pub mod actions;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
+use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
-use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
+use limbo_core::schema::{Schema, Trigger};
 use limbo_core::{Connection, LimboError};
 use turso_parser::ast::{RefAct, Stmt};
 
 use super::conflicting_rows::{self, Unique};
 use super::replace_reinsert::{self, Replacing};
 use super::{
-    all_keys, deferred_violations, is_generated, own_old_key, quoted_names, replace_orphans,
-    resolved_keys, trigger_text,
+    ResolvedKey, all_keys, deferred_violations, is_generated, own_old_key, quoted_names,
+    replace_orphans, resolved_keys, trigger_text,
 };
 
 /// The engine's affinity codes, from no affinity to the numeric ones.
@@ -49,12 +52,14 @@ pub fn is_internal(trigger: &Trigger) -> bool {
     trigger.name.starts_with(PREFIX)
 }
 
-/// Whether the engine's DROP TABLE may leave orphans: it misses children, or sets their key to a default whose parent
-/// is dropped as well.
+/// Whether the engine's DROP TABLE may treat children differently than a DELETE: it misses some, sets their key to a
+/// default whose parent is dropped as well, or runs several actions in the wrong order.
 pub fn may_miss_children(schema: &Schema, parent: &str) -> bool {
-    let referring = schema.resolved_fks_referencing(MAIN, parent);
-    let mut referring = referring.iter().flatten();
-    referring.any(|key| key.fk.on_delete == RefAct::SetDefault) || differ_in_type(schema, parent)
+    let referring = super::keys_to(schema, parent);
+    let actions = || referring.iter().map(|key| key.fk.on_delete);
+    actions().any(|it| it == RefAct::SetDefault)
+        || actions().filter(|it| super::acts(*it)).count() > 1
+        || differ_in_type(schema, parent)
 }
 
 /// Whether the engine may miss children of a table because their affinity differs.
@@ -64,7 +69,7 @@ pub(crate) fn differ_in_type(schema: &Schema, parent: &str) -> bool {
 
 /// A foreign key for which the engine may miss children.
 struct Key {
-    resolved: ResolvedFkRef,
+    resolved: ResolvedKey,
     pairs: Vec<Pair>,
 }
 
@@ -143,8 +148,12 @@ pub fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
         let update = trigger_text::update_of_parent(&key.resolved);
         let changed = trigger_text::parent_changes(&key.resolved);
         let old = |column: &str| format!("OLD.{column}");
-        triggers.push(key.trigger("deleted", "DELETE", "TRUE", old)?);
-        triggers.push(key.trigger("updated", &update, &changed, old)?);
+        if key.is_rewritten(schema, key.resolved.fk.on_delete) {
+            triggers.push(key.trigger("deleted", "DELETE", "TRUE", old)?);
+        }
+        if key.is_rewritten(schema, key.resolved.fk.on_update) {
+            triggers.push(key.trigger("updated", &update, &changed, old)?);
+        }
     }
     Ok(triggers)
 }
@@ -166,8 +175,18 @@ pub fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> {
         triggers.extend(quoted_names::triggers_of_replaced(
             schema, table, event, &unique,
         )?);
-        for key in keys(schema, Some(table)) {
+        for key in
+            keys(schema, Some(table)).filter(|it| it.is_rewritten(schema, it.resolved.fk.on_delete))
+        {
+            // Without RESTRICT, the children of a row whose key returns with the new row do not matter.
+            let is_lost = match key.resolved.fk.on_delete {
+                RefAct::NoAction => trigger_text::list(&key.resolved, " OR ", |_, it| {
+                    format!("{it} IS NOT NEW.{it}")
+                }),
+                _ => "TRUE".to_owned(),
+            };
             for (nth, Unique { lookup, .. }) in unique.iter().enumerate() {
+                let lookup = format!("{lookup} AND ({is_lost})");
                 triggers.push(key.trigger(
                     &format!("replaced_{event}_{nth}"),
                     event,
@@ -192,7 +211,7 @@ fn keys<'a>(schema: &'a Schema, parent: Option<&'a str>) -> impl Iterator<Item =
 
 impl Key {
     /// Returns the key if the engine may miss children for it.
-    fn of(key: ResolvedFkRef, schema: &Schema) -> Option<Self> {
+    fn of(key: ResolvedKey, schema: &Schema) -> Option<Self> {
         let parent = schema.get_btree_table(key.fk.parent_namespace, &key.fk.parent_table)?;
         let pairs = key.fk.child_columns.iter().zip(key.parent_cols.iter());
         let pairs = pairs.map(|(child, column)| {
@@ -213,6 +232,18 @@ impl Key {
             resolved: key,
             pairs,
         })
+    }
+
+    /// Whether the keys of children must be rewritten before an event that has this action.
+    fn is_rewritten(&self, schema: &Schema, action: RefAct) -> bool {
+        let key = &self.resolved;
+        if super::acts(action) {
+            return is_generated(key);
+        }
+        self.pairs.iter().any(|pair| pair.compared == Comparison::AsTexts)
+            || deferred_violations::is_found_by_index(schema, key)
+            // The triggers that record the children then compare as an index does.
+            || key.fk.deferred && has_deferred_actions(schema)
     }
 
     /// Builds a trigger that rewrites the keys of children before their parent changes. `old` returns the expression
@@ -298,7 +329,7 @@ pub fn trigger_of(name: &str, stmt: Stmt, sql: String) -> Result<Trigger> {
         return Err(LimboError::InternalError(format!("no trigger: {sql}")));
     };
     Ok(Trigger::new(
-        name.to_lowercase(),
+        name.to_ascii_lowercase(),
         sql,
         tbl_name.name.as_str().to_owned(),
         time,

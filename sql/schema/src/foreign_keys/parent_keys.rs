@@ -6,9 +6,8 @@
 //!                         FOREIGN KEY (r, p) REFERENCES shelf(room, place)
 //! ```
 //!
-//! The engine needs the columns in the order of the parent's index, and takes every column named `rowid`, `oid` or
-//! `_rowid_` for the rowid. A key that it cannot resolve at all blocks every write to the parent, whereas SQLite rejects
-//! only those that must look for children.
+//! The engine needs the columns in the order of the parent's index. A key that it cannot resolve at all blocks every write
+//! to the parent, whereas SQLite rejects only those that must look for children.
 //!
 //! Such keys are replaced in the engine's in-memory schema. The replacement records the declared form in its
 //! constraint name, which no message shows.
@@ -16,7 +15,6 @@
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_syntax::ast::scope::is_rowid;
 use limbo_core::schema::{BTreeTable, ForeignKey, Index, Schema};
 use turso_parser::ast::RefAct;
 
@@ -70,42 +68,19 @@ fn order_in(index: &Index, key: &ForeignKey, parent: &BTreeTable) -> Option<Vec<
     Some(order)
 }
 
-/// Replaces each key that the engine would reject or misread by one that it resolves.
+/// Replaces each key that the engine would reject by one that it resolves.
 pub fn make_resolvable(table: &mut Arc<BTreeTable>, schema: &Schema) {
     replace(table, schema, |key, parent| {
         let columns = mismatch::columns(parent, key);
         let exist = columns.len() == key.child_columns.len()
             && columns.iter().all(|it| parent.get_column(it).is_some());
-        if exist && !columns.iter().any(|it| is_rowid(it)) {
-            return None;
-        }
-        if !exist || !works_unnamed(key, parent, &columns) {
-            return placeholder(key, parent);
-        }
-        (!key.parent_columns.is_empty()).then(|| ForeignKey {
-            parent_columns: Box::default(),
-            ..key.clone()
-        })
+        placeholder(key, parent).filter(|_| !exist)
     });
-}
-
-/// Whether the engine enforces a key with a column named like the rowid, provided that the key names no columns.
-fn works_unnamed(key: &ForeignKey, parent: &BTreeTable, columns: &[String]) -> bool {
-    let primary = &parent.primary_key_columns;
-    let mut pairs = primary.iter().zip(columns);
-    let is_primary = primary.len() == columns.len()
-        && pairs.all(|((own, _), name)| own.eq_ignore_ascii_case(name));
-    // In a composite key, only update actions and the name `rowid` itself are affected.
-    let is_unaffected = columns.len() > 1
-        && !super::acts(key.on_update)
-        && !columns.iter().any(|it| it.eq_ignore_ascii_case("rowid"));
-    is_primary && (parent.get_rowid_alias_column().is_some() || is_unaffected)
 }
 
 /// Returns a key without actions that repeats one parent column. No index enforces it, so it is a [`mismatch`].
 fn placeholder(key: &ForeignKey, parent: &BTreeTable) -> Option<ForeignKey> {
-    let mut names = parent.columns().iter().filter_map(|it| it.name.as_ref());
-    let name = names.find(|name| !is_rowid(name))?;
+    let name = parent.columns().first()?.name.as_ref()?;
     let children = key.child_columns.iter().chain(key.child_columns.first());
     Some(ForeignKey {
         parent_columns: children.clone().map(|_| name.clone()).collect(),

@@ -1,7 +1,7 @@
-//! Foreign key actions on a table or column whose name begins with a quote character.
+//! Foreign key actions on a table whose name begins with a quote character.
 //!
 //! ```sql
-//! CREATE TABLE child("""ref" REFERENCES parent ON DELETE CASCADE);
+//! CREATE TABLE """child"(id REFERENCES parent ON DELETE CASCADE);
 //! DELETE FROM parent;
 //! ```
 //!
@@ -15,17 +15,16 @@ use std::sync::Arc;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser::schema_text::begins_with_quote;
 use ferrolite_sql_text::literal;
-use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema, Trigger};
+use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Trigger};
 use turso_parser::ast::RefAct;
 
 use super::conflicting_rows::Unique;
-use super::{acts, parent_keys, resolved_keys, trigger_text};
+use super::{ResolvedKey, acts, parent_keys, resolved_keys, trigger_text};
 
 /// Removes the actions that the engine cannot compile from a table's keys.
 pub fn remove_actions(table: &mut Arc<BTreeTable>, schema: &Schema) {
-    let is_table_quoted = begins_with_quote(&table.name);
+    let is_quoted = begins_with_quote(&table.name);
     parent_keys::replace(table, schema, |key, _| {
-        let is_quoted = is_table_quoted || key.child_columns.iter().any(|it| begins_with_quote(it));
         let plain = |action| match acts(action) {
             true => RefAct::NoAction,
             false => action,
@@ -39,7 +38,7 @@ pub fn remove_actions(table: &mut Arc<BTreeTable>, schema: &Schema) {
 }
 
 /// Returns the keys whose actions were removed, each with its declared form.
-fn keys(schema: &Schema) -> impl Iterator<Item = (ResolvedFkRef, ForeignKey)> {
+fn keys(schema: &Schema) -> impl Iterator<Item = (ResolvedKey, ForeignKey)> {
     let removed = |key: &ForeignKey| {
         let declared = parent_keys::declared(key)?;
         let is_same = (declared.on_delete, declared.on_update) == (key.on_delete, key.on_update);
@@ -84,7 +83,7 @@ pub(super) fn triggers_of_replaced(
             continue;
         }
         let message = literal::text(&format!(
-            "REPLACE is not supported for rows of {parent}, because a name in the foreign key of {} begins with a \
+            "REPLACE is not supported for rows of {parent}, because the name of its child table {} begins with a \
              quote character; rename it, or use ON CONFLICT … DO UPDATE",
             key.child_table.name
         ));
@@ -102,7 +101,7 @@ pub(super) fn triggers_of_replaced(
 }
 
 /// Returns the statement that performs an action.
-fn command(key: &ResolvedFkRef, action: RefAct, is_delete: bool) -> String {
+fn command(key: &ResolvedKey, action: RefAct, is_delete: bool) -> String {
     let (mut sets, mut same) = (Vec::new(), Vec::new());
     for (child, parent) in key.fk.child_columns.iter().zip(key.parent_cols.iter()) {
         let column = key.child_table.get_column(child);
@@ -126,7 +125,7 @@ fn command(key: &ResolvedFkRef, action: RefAct, is_delete: bool) -> String {
 }
 
 fn trigger(
-    key: &ResolvedFkRef,
+    key: &ResolvedKey,
     name: &str,
     event: &str,
     when: &str,

@@ -22,9 +22,10 @@ use std::collections::BTreeSet;
 use ferrolite_sql_functions::foreign_keys::{CHECK_REPLACED, RECORD_REPLACED};
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
+use limbo_core::schema::{Schema, Trigger};
 use turso_parser::ast::{RefAct, TriggerCmd};
 
+use super::ResolvedKey;
 use super::conflicting_rows::Unique;
 use super::deferred_violations::{self, OrphanRecorder, note_parents};
 use super::parent_affinity::{self, PREFIX};
@@ -39,11 +40,11 @@ pub(crate) fn triggers(
     unique: &[Unique],
 ) -> Result<Vec<Trigger>> {
     let table = &replacing.table;
-    let is_counted_wrong = |key: &ResolvedFkRef| {
+    let is_counted_wrong = |key: &ResolvedKey| {
         !key.child_table.name.eq_ignore_ascii_case(table)
             && deferred_violations::is_found_by_index(schema, key)
     };
-    let keys: Vec<ResolvedFkRef> = to(schema, table).collect();
+    let keys: Vec<ResolvedKey> = to(schema, table).collect();
     if !keys.iter().any(is_counted_wrong) {
         return Ok(Vec::new());
     }
@@ -63,7 +64,12 @@ pub(crate) fn triggers(
     }
     if !noting.is_empty() {
         let name = format!("{PREFIX}{table}_left");
-        let when = format!("{CHECK_REPLACED}(NEW.rowid)");
+        let known = schema.get_btree_table(MAIN, table);
+        let rowid = known.map_or_else(
+            || Ok("rowid".to_owned()),
+            |it| super::trigger_text::rowid(&it),
+        )?;
+        let when = format!("{CHECK_REPLACED}(NEW.{rowid})");
         let check = enforcing(&name, "AFTER INSERT", table, &when, "SELECT 1")?;
         noting.insert(0, check);
     }
@@ -72,8 +78,8 @@ pub(crate) fn triggers(
 
 /// Adds triggers that record rows of a table which are written without a parent.
 fn note_others(schema: &Schema, table: &str, triggers: &mut Vec<Trigger>) -> Result {
-    let keys = schema.resolved_fks_for_child(MAIN, table, None);
-    for key in keys.iter().flatten().filter(|key| !key.fk.deferred) {
+    let keys = super::keys_of(schema, table);
+    for key in keys.iter().filter(|key| !key.fk.deferred) {
         deferred_violations::note_children(schema, key, RECORD_REPLACED, triggers)?;
     }
     Ok(())
@@ -81,12 +87,9 @@ fn note_others(schema: &Schema, table: &str, triggers: &mut Vec<Trigger>) -> Res
 
 /// Returns the immediate keys that refer to a table and have no delete action. Keys that do not resolve are rejected
 /// elsewhere.
-fn to(schema: &Schema, table: &str) -> impl Iterator<Item = ResolvedFkRef> {
-    let keys = schema.resolved_fks_referencing(MAIN, table);
-    let keys = keys.into_iter().flatten();
-    keys.filter(|key| {
-        key.fk.on_delete == RefAct::NoAction && !key.fk.deferred && key.child_namespace == MAIN
-    })
+fn to(schema: &Schema, table: &str) -> impl Iterator<Item = ResolvedKey> {
+    let keys = super::keys_to(schema, table).into_iter();
+    keys.filter(|key| key.fk.on_delete == RefAct::NoAction && !key.fk.deferred)
 }
 
 /// Returns the tables that triggers write to before they insert into `table`. The engine counts their violations
@@ -109,7 +112,7 @@ fn written_before(schema: &Schema, table: &str) -> BTreeSet<String> {
             if is_it && matches!(command, TriggerCmd::Insert { .. }) {
                 tables.extend(before.iter().cloned());
             }
-            before.insert(tbl_name.as_str().to_lowercase());
+            before.insert(tbl_name.as_str().to_ascii_lowercase());
         }
     }
     tables

@@ -13,13 +13,13 @@ use ferrolite_sql_runtime::context::{self, settings};
 use ferrolite_sql_syntax::ast::scope::is_rowid;
 use ferrolite_sql_syntax::ast::tables::{finds_one_row, has_deferred_actions, replaces_always};
 use ferrolite_sql_syntax::ast::upserts;
-use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
+use limbo_core::schema::{Schema, Trigger};
 use turso_parser::ast::{
     InsertBody, Name, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
 };
 
 use super::parent_affinity::is_internal;
-use super::{all_keys, defer_pragma, mismatch};
+use super::{ResolvedKey, all_keys, defer_pragma, mismatch};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Operation {
@@ -53,8 +53,8 @@ pub(crate) struct Replacing {
 
 /// A table that a statement may write to, directly or through triggers and foreign keys.
 #[derive(Debug)]
-pub(crate) struct Reached {
-    pub(crate) table: String,
+pub struct Reached {
+    pub table: String,
     pub(crate) updates: bool,
     /// Rows may be deleted or replaced, or be assigned another unique key.
     pub(crate) removes_keys: bool,
@@ -167,8 +167,8 @@ pub fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
         return false;
     }
     let acts = |table: &str, operation| {
-        let keys = schema.resolved_fks_referencing(MAIN, table);
-        let mut keys = keys.iter().flatten().filter(|key| key.fk.deferred);
+        let keys = super::keys_to(schema, table);
+        let mut keys = keys.iter().filter(|key| key.fk.deferred);
         keys.any(|key| action(key, operation).is_some())
     };
     all_writes(schema, stmt).iter().any(|write| {
@@ -183,10 +183,17 @@ pub(crate) fn leads_back(schema: &Schema, stmt: &Stmt) -> bool {
     matches!(&*writes, [own, caused @ ..] if caused.iter().any(|it| it.table == own.table))
 }
 
-/// Returns the tables that a statement may write to, if it may violate a foreign key with one row and resolve the
-/// violation with another. Deferred keys count only if the statement commits.
-pub fn may_resolve_violation(schema: &Schema, stmt: &Stmt, commits: bool) -> Option<Vec<String>> {
-    let statement = written(schema, stmt)?;
+/// Whether a statement may violate a foreign key with one row and resolve the violation with another. Deferred keys count
+/// only if the statement commits. `tables` are those that its program writes to.
+pub fn may_resolve_violation(
+    schema: &Schema,
+    stmt: &Stmt,
+    tables: &[String],
+    commits: bool,
+) -> bool {
+    let Some(statement) = written(schema, stmt) else {
+        return false;
+    };
     let (mut is_one_row, mut rewrites) = (false, false);
     if let Stmt::Insert { body, .. } = stmt {
         is_one_row = mismatch::is_one_row(body);
@@ -200,22 +207,28 @@ pub fn may_resolve_violation(schema: &Schema, stmt: &Stmt, commits: bool) -> Opt
         rewrites = assigns_key(schema, &own, &update.sets)
             && !condition.is_some_and(|it| finds_one_row(it, schema, &table));
     }
-    let writes = with_consequences(schema, [statement]);
+    let mut writes = with_consequences(schema, [statement]);
     // A single row may replace both a parent and its child.
     let is_tree = schema.get_btree_table(MAIN, &own).is_some_and(|table| {
         let mut keys = table.foreign_keys.iter();
         keys.any(|key| key.parent_table.eq_ignore_ascii_case(&own))
     });
     rewrites |= (!is_one_row || is_tree) && writes.first().is_some_and(|write| write.replaces);
+    // Only the program shows the writes of DO UPDATE, views and temporary triggers.
+    for table in tables.iter().filter(|it| !it.starts_with("sqlite_")) {
+        if !writes.iter().any(|it| it.table.eq_ignore_ascii_case(table)) {
+            writes.extend([Operation::Insert, Operation::Delete].map(|it| Write::new(table, it)));
+        }
+    }
     if is_one_row && writes.len() == 1 && !rewrites {
-        return None;
+        return false;
     }
     let times = |name: &str| {
         let is_it = |write: &&Write| write.table.eq_ignore_ascii_case(name);
         writes.iter().filter(is_it).count()
     };
     let mut keys = all_keys(schema).filter(|(_, key)| commits || !key.deferred);
-    let may_resolve_violation = keys.any(|(child, key)| {
+    keys.any(|(child, key)| {
         // A later row of the statement may replace an earlier one, or the parent that an earlier one has removed.
         let is_own = |name: &str| rewrites && name.eq_ignore_ascii_case(&own);
         is_own(&child.name)
@@ -224,23 +237,11 @@ pub fn may_resolve_violation(schema: &Schema, stmt: &Stmt, commits: bool) -> Opt
             || times(&child.name) > 1
             || times(&key.parent_table) > 1
             || times(&child.name) > 0 && times(&key.parent_table) > 0
-    });
-    may_resolve_violation.then(|| writes.into_iter().map(|write| write.table).collect())
-}
-
-/// Returns the tables that a statement may write to, if any of them is the parent or child of an immediate foreign key.
-pub fn may_violate(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
-    let writes = with_consequences(schema, [written(schema, stmt)?]);
-    let touched: Vec<String> = writes.into_iter().map(|write| write.table).collect();
-    let is_touched = |name: &str| touched.iter().any(|own| own.eq_ignore_ascii_case(name));
-    all_keys(schema)
-        .filter(|(_, key)| !key.deferred)
-        .any(|(child, key)| is_touched(&child.name) || is_touched(&key.parent_table))
-        .then_some(touched)
+    })
 }
 
 /// Returns the table of each write that a statement may cause.
-pub(crate) fn reached(schema: &Schema, stmt: &Stmt) -> Vec<Reached> {
+pub fn reached(schema: &Schema, stmt: &Stmt) -> Vec<Reached> {
     let reached = all_writes(schema, stmt).into_iter().map(|write| Reached {
         updates: write.operation == Operation::Update,
         removes_keys: write.replaces
@@ -441,9 +442,8 @@ fn actions(schema: &Schema, table: &str, operation: Operation) -> Vec<Write> {
     if operation == Operation::Insert {
         return Vec::new();
     }
-    // Without such a table the statement fails anyway.
-    let referring = schema.resolved_fks_referencing(MAIN, table);
-    let write = |key: &ResolvedFkRef| {
+    let referring = super::keys_to(schema, table);
+    let write = |key: &ResolvedKey| {
         let action = action(key, operation)?;
         let child = key.child_table.name.as_str();
         if (action, operation) == (RefAct::Cascade, Operation::Delete) {
@@ -455,11 +455,11 @@ fn actions(schema: &Schema, table: &str, operation: Operation) -> Vec<Write> {
             ..Write::new(child, Operation::Update)
         })
     };
-    referring.iter().flatten().filter_map(write).collect()
+    referring.iter().filter_map(write).collect()
 }
 
 /// Returns the action of a foreign key for an operation on its parent, if it changes the children.
-fn action(key: &ResolvedFkRef, operation: Operation) -> Option<RefAct> {
+fn action(key: &ResolvedKey, operation: Operation) -> Option<RefAct> {
     let (on_delete, on_update) = super::parent_keys::declared_actions(&key.fk);
     let action = match operation {
         Operation::Insert => return None,
@@ -478,7 +478,7 @@ fn is_key<'a>(schema: &Schema, table: &str, columns: impl Iterator<Item = &'a st
         let indexes = schema.get_indices(MAIN, table).filter(|index| index.unique);
         indexes.flat_map(|index| &index.columns)
     };
-    let mut columns = columns.map(str::to_lowercase);
+    let mut columns = columns.map(str::to_ascii_lowercase);
     columns.any(|column| {
         let is_it = |name: &str| name.eq_ignore_ascii_case(&column);
         let alias = known.columns().iter().find(|it| it.is_rowid_alias());

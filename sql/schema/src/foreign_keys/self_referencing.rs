@@ -16,10 +16,14 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_syntax::ast::tables::finds_one_row;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema};
+use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
 use turso_parser::ast::Stmt;
 
-use super::{defer_pragma, deferred_violations, orphan_queries, parent_affinity, replace_reinsert};
+use super::orphan_queries::Census;
+use super::{
+    ResolvedKey, defer_pragma, deferred_violations, orphan_queries, parent_affinity,
+    replace_reinsert,
+};
 use crate::table_syntax::assigns;
 
 /// A self-referencing table whose rows a statement deletes or gives new keys, without writing to it in any other way.
@@ -35,9 +39,8 @@ fn is_own(key: &ForeignKey, table: &str) -> bool {
     !key.deferred && key.parent_table.eq_ignore_ascii_case(table) && defer_pragma::is_passive(key)
 }
 
-fn own_keys(schema: &Schema, table: &str) -> Vec<ResolvedFkRef> {
-    let keys = schema.resolved_fks_for_child(MAIN, table, None);
-    let keys = keys.into_iter().flatten();
+fn own_keys(schema: &Schema, table: &str) -> Vec<ResolvedKey> {
+    let keys = super::keys_of(schema, table).into_iter();
     keys.filter(|key| is_own(&key.fk, table)).collect()
 }
 
@@ -131,9 +134,10 @@ impl Tree {
     /// Determines whether rows have lost their parents.
     pub fn orphans(&self, client: &SessionContext) -> Result<Orphans> {
         if self.scans_table {
-            return Ok(match self.count_orphans(client)? {
-                0 => Orphans::None,
-                left => Orphans::Left(left),
+            let left = self.count_orphans(client)?;
+            return Ok(match left.is_empty() {
+                true => Orphans::None,
+                false => Orphans::Left(left),
             });
         }
         let keys = own_keys(&client.connection.current_schema(), &self.table);
@@ -152,7 +156,7 @@ impl Tree {
     }
 
     /// Counts the rows that have no parent.
-    pub fn count_orphans(&self, client: &SessionContext) -> Result<i64> {
+    pub fn count_orphans(&self, client: &SessionContext) -> Result<Census> {
         let is_asked = |child: &BTreeTable, key: &ForeignKey| {
             child.name == self.table && is_own(key, &child.name)
         };
@@ -161,12 +165,12 @@ impl Tree {
 }
 
 /// The rows of a self-referencing table that have no parent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Orphans {
     None,
     /// The statement has orphaned some rows.
     New,
-    /// The current number of orphans. Some may have existed before.
-    Left(i64),
+    /// The current orphans. Some may have existed before.
+    Left(Census),
     Unknown,
 }

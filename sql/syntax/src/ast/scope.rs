@@ -36,6 +36,7 @@ use lookup::explicit_alias;
 use source::Columns;
 
 pub use bindings::Bindings;
+pub use ferrolite_sql_runtime::spelling::{ROWID, is_rowid};
 pub use lookup::Reference;
 pub use lookup::Relation;
 pub use lookup::aliased_in;
@@ -48,19 +49,11 @@ pub use source::Source;
 /// The columns of a view that is nested deeper than this in other views are unknown.
 const MAX_VIEW_DEPTH: usize = 400;
 
-/// The built-in names of the rowid.
-pub const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
-
 /// SQLite's limit for the columns of a result.
 pub(crate) const MAX_COLUMNS: usize = 2_000;
 
 /// A schema without tables, for expressions that refer to none.
 pub static EMPTY_SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::new);
-
-/// Whether a name refers to the rowid, unless a column has that name.
-pub fn is_rowid(name: &str) -> bool {
-    ROWID.iter().any(|rowid| rowid.eq_ignore_ascii_case(name))
-}
 
 /// Whether a query has result aliases.
 pub fn has_aliases(select: &OneSelect) -> bool {

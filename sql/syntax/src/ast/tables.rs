@@ -5,7 +5,7 @@ use limbo_core::schema::{BTreeTable, EXPR_INDEX_SENTINEL, ForeignKey, Index, Sch
 use turso_parser::ast::{Expr, RefAct, ResolveType};
 
 use super::properties;
-use super::scope::{ResolvedColumn, Scope};
+use super::scope::{ROWID, ResolvedColumn, Scope};
 
 /// The suffix of the primary key's constraint name that marks an emulated WITHOUT ROWID table.
 pub const MARK: &str = "without rowid";
@@ -14,6 +14,13 @@ pub const MARK: &str = "without rowid";
 pub fn has_rowid(table: &BTreeTable) -> bool {
     let name = table.primary_key_constraint_name.as_deref();
     table.has_rowid && !name.is_some_and(|name| name.ends_with(MARK))
+}
+
+/// Returns a built-in name of the rowid that no column of the table hides.
+pub fn rowid_name(table: &BTreeTable) -> Option<&'static str> {
+    ROWID
+        .into_iter()
+        .find(|name| table.get_column(name).is_none())
 }
 
 /// Whether a constraint of the table has `ON CONFLICT REPLACE`.

@@ -44,9 +44,10 @@ pub struct Features {
     pub has_queries: bool,
     queries: usize,
     is_select: bool,
-    /// The schema is known to have no views, no virtual tables, or no indexes on expressions.
+    /// The schema is known to have no views, no virtual tables, no awkward columns, or no indexes on expressions.
     pub lacks_views: bool,
     pub lacks_virtual_tables: bool,
+    pub lacks_awkward_columns: bool,
     lacks_expression_indexes: bool,
 }
 
@@ -114,6 +115,7 @@ impl Features {
         Self {
             lacks_views: !schema_has.views,
             lacks_virtual_tables: !schema_has.virtual_tables,
+            lacks_awkward_columns: !schema_has.awkward_columns,
             lacks_expression_indexes: !schema_has.expression_indexes,
             ..Self::default()
         }

@@ -6,6 +6,7 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::temporary::Schemas;
+use ferrolite_sql_runtime::spelling;
 use limbo_core::schema::{BTreeTable, Schema, Table};
 use turso_parser::ast::{ResolveType, Stmt};
 
@@ -33,6 +34,8 @@ pub struct SchemaFeatures {
     pub actions: bool,
     /// Such a foreign key that is deferred.
     pub deferred_actions: bool,
+    /// A column whose name is not its [canonical spelling](spelling).
+    pub awkward_columns: bool,
 }
 
 impl SchemaFeatures {
@@ -49,6 +52,7 @@ impl SchemaFeatures {
         self_references: true,
         actions: true,
         deferred_actions: true,
+        awkward_columns: true,
     };
 
     /// Returns the features for a client's statement. They are unknown in a session with temporary objects, and for
@@ -102,6 +106,7 @@ impl SchemaFeatures {
             }),
             actions: any_table(&|table| table.foreign_keys.iter().any(|it| has_action(it))),
             deferred_actions: has_deferred_actions(schema),
+            awkward_columns: any_table(&spelling::has_awkward_column),
         }
     }
 }

@@ -229,12 +229,15 @@ fn actions_on_names_that_begin_with_a_quote() {
             INSERT INTO p VALUES (1, 0), (2, 0)
             INSERT INTO c VALUES (1, 2), (2, 1)
             UPDATE p SET v = 1
-            REPLACE INTO p VALUES (1, 2) => !begins with a quote character
-            DROP TABLE p => !FOREIGN KEY constraint failed
+            REPLACE INTO p VALUES (1, 2)
+            SELECT * FROM c => 2|1
+            INSERT INTO c VALUES (1, 2)
             DELETE FROM p WHERE k = 1
             SELECT * FROM c => 2|1
             ALTER TABLE c RENAME {name} TO parent
             ALTER TABLE c RENAME TO {name}
+            REPLACE INTO p VALUES (2, 2) => !begins with a quote character
+            DROP TABLE p => !FOREIGN KEY constraint failed
             DELETE FROM p
             SELECT count(*) FROM {name} => 0"
         ));

@@ -72,11 +72,7 @@ fn effects(schema: &Schema, table: &str, change: &Change) -> Vec<(String, Change
         };
         effects.push((table.as_str().to_owned(), change));
     }
-    for key in schema
-        .resolved_fks_referencing(MAIN, table)
-        .iter()
-        .flatten()
-    {
+    for key in ferrolite_sql_schema::foreign_keys::keys_to(schema, table) {
         let columns = key.fk.child_columns.iter();
         let update = Change::Update(columns.map(|it| it.to_ascii_lowercase()).collect());
         let (action, effect) = match change {

@@ -113,11 +113,7 @@ fn keys_with_update(table: &BTreeTable) -> impl Iterator<Item = (&str, &[String]
 fn cascades(schema: &Schema, table: &str) -> Vec<String> {
     let (mut found, mut next) = (vec![table.to_owned()], 0);
     while let Some(parent) = found.get(next) {
-        for key in schema
-            .resolved_fks_referencing(MAIN, parent)
-            .iter()
-            .flatten()
-        {
+        for key in ferrolite_sql_schema::foreign_keys::keys_to(schema, parent) {
             let child = &key.child_table.name;
             if declared_actions(&key.fk).0 == RefAct::Cascade && !found.contains(child) {
                 found.push(child.clone());

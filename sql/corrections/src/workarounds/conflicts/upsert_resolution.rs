@@ -44,6 +44,8 @@ pub(crate) struct Plan {
     pub(super) keys: Vec<(Option<String>, Action)>,
     /// A row that violates NOT NULL or CHECK is skipped.
     pub(super) skips_invalid: bool,
+    /// The constraints whose REPLACE is [not supported](super::unresolved_conflicts).
+    pub(super) unresolved: Vec<Option<String>>,
 }
 
 /// The response to a conflict.
@@ -159,11 +161,22 @@ impl<'s> Insert<'s> {
             true => Vec::new(),
             false => self.add_last_clause(clauses, &targeted),
         };
-        let is_needed = is_ignore || !keys.is_empty();
+        let mut unresolved = Vec::new();
+        if !has_catch_all {
+            let replaced = self
+                .untargeted(&targeted)
+                .filter(|key| self.written.or(self.declared(*key)) == Some(ResolveType::Replace));
+            let is_planned = |name: &Option<String>| {
+                keys.contains(&(name.clone(), Action::Resolve(ResolveType::Replace)))
+            };
+            unresolved.extend(replaced.map(name).filter(|it| !is_planned(it)));
+        }
+        let is_needed = is_ignore || !keys.is_empty() || !unresolved.is_empty();
         Ok(
             (is_needed && self.allowed != Allowed::Nothing).then_some(Plan {
                 keys,
                 skips_invalid: is_ignore,
+                unresolved,
             }),
         )
     }
@@ -174,10 +187,7 @@ impl<'s> Insert<'s> {
         clauses: &mut Option<Box<Upsert>>,
         targeted: &[Key<'s>],
     ) -> Vec<(Option<String>, Action)> {
-        let indexes = self.schema.get_indices(MAIN, &self.table.name);
-        let indexes = indexes.filter(|index| index.unique).map(Key::Index);
-        let others = std::iter::once(Key::Rowid).chain(indexes);
-        let others = others.filter(|key| !targeted.contains(key));
+        let others = self.untargeted(targeted);
         let mut others: Vec<_> = others.map(|key| (key, self.resolution(key))).collect();
         let last = targeted.last().copied();
         let unmatchable = last.filter(|key| upsert_target::is_unmatchable(*key, self.table));
@@ -240,11 +250,15 @@ impl<'s> Insert<'s> {
         });
         let others = others.into_iter();
         let others = others.map(|(key, resolution)| (key, Action::Resolve(resolution)));
-        let named = |(key, action)| match key {
-            Key::Rowid => (None, action),
-            Key::Index(index) => (Some(index.name.clone()), action),
-        };
+        let named = |(key, action)| (name(key), action);
         first.into_iter().chain(others).map(named).collect()
+    }
+
+    fn untargeted(&self, targeted: &[Key<'s>]) -> impl Iterator<Item = Key<'s>> {
+        let indexes = self.schema.get_indices(MAIN, &self.table.name);
+        let indexes = indexes.filter(|index| index.unique).map(Key::Index);
+        let keys = std::iter::once(Key::Rowid).chain(indexes);
+        keys.filter(|key| !targeted.contains(key))
     }
 
     fn declared(&self, key: Key<'_>) -> Option<ResolveType> {
@@ -270,8 +284,9 @@ impl<'s> Insert<'s> {
     }
 
     fn can_replace(&self) -> bool {
-        let children = || self.schema.resolved_fks_referencing(MAIN, &self.table.name);
-        self.allowed == Allowed::Plan && children().is_ok_and(|keys| keys.is_empty())
+        let children =
+            || ferrolite_sql_schema::foreign_keys::keys_to(self.schema, &self.table.name);
+        self.allowed == Allowed::Plan && children().is_empty()
     }
 
     fn rowid_name(&self) -> Option<&'static str> {
@@ -307,6 +322,13 @@ impl<'s> Insert<'s> {
                 }
                 TriggerCmd::Delete { .. } | TriggerCmd::Select(_) => false,
             })
+    }
+}
+
+fn name(key: Key<'_>) -> Option<String> {
+    match key {
+        Key::Rowid => None,
+        Key::Index(index) => Some(index.name.clone()),
     }
 }
 

@@ -15,9 +15,10 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     visit::exprs(stmt, scope, Mode::NAMES, |expr, scope| {
         if let Expr::Id(name) = expr
             && is_rowid(name.as_str())
-            && !scope.is_alias(name.as_str())
+            && !scope.means_alias(name.as_str())
             && let Some(found) = scope.find(None, name.as_str())
             && found.column.is_none()
+            && (found.depth > 0 || !scope.is_alias(name.as_str()))
             && (found.depth > 0 || scope.sources.len() > 1)
         {
             if scope.is_ambiguous(name.as_str()) {

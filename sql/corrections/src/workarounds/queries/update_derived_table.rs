@@ -70,11 +70,8 @@ pub(crate) fn has_two_passes(update: &Update, scope: &Scope<'_>, enforces_keys: 
             || !has_rowid(&table)
                 && ferrolite_sql_schema::composite_key::contains(&table, it.as_str())
     });
-    let children = schema.resolved_fks_referencing(MAIN, name);
-    let parent_keys = children
-        .iter()
-        .flatten()
-        .flat_map(|it| it.parent_cols.iter());
+    let children = ferrolite_sql_schema::foreign_keys::keys_to(schema, name);
+    let parent_keys = children.iter().flat_map(|it| it.parent_cols.iter());
     let child_keys = table
         .foreign_keys
         .iter()

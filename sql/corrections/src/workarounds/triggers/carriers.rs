@@ -44,7 +44,7 @@ const BODY: &str = "body of ";
 const DELETION: &str = "deletion for ";
 
 fn name(content: &str, trigger: &Trigger) -> String {
-    format!("{PREFIX}{content}{}", trigger.name.to_lowercase())
+    format!("{PREFIX}{content}{}", trigger.name.to_ascii_lowercase())
 }
 
 /// Returns the carriers of a trigger.
@@ -188,7 +188,10 @@ impl<'a> Carriers<'a> {
             _ => (self.client.temporary.schema()).and_then(|it| it.get_btree_table(MAIN, table)),
         };
         let is_hidden = is_temporary && database == MAIN_DB_ID && self.client.temporary.has(table);
-        if is_hidden || known.is_none_or(|known| known.get_column(ROWID).is_some()) {
+        let names = [ROWID, &ferrolite_sql_runtime::spelling::canonical(ROWID)];
+        if is_hidden
+            || known.is_none_or(|known| names.iter().any(|it| known.get_column(it).is_some()))
+        {
             return refuse(format!(
                 "REPLACE cannot fire the DELETE triggers of {table}, because the table has a column named {ROWID} or \
                  is hidden by a temporary table; turn PRAGMA recursive_triggers off"
