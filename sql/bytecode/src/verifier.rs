@@ -7,10 +7,12 @@
 //! The engine's own programs rely on registers being NULL at the start. An edit therefore fails only for a defect that
 //! the program did not have before.
 //!
-//! The results of subqueries are [verified](crate::regions::has_stale_read) in all builds.
+//! An edit must also keep each check of a [foreign key](keys). The results of subqueries are
+//! [verified](crate::regions::has_stale_read) in all builds.
 
 pub(crate) mod effects;
 pub(crate) mod flow;
+pub mod keys;
 pub mod stages;
 #[cfg(test)]
 mod tests;
@@ -93,6 +95,13 @@ impl Operands {
         self.at(address, true)
     }
 
+    pub fn uses_cursor(&self, address: usize) -> bool {
+        self.0
+            .at(address)
+            .iter()
+            .any(|it| matches!(it, Effect::Cursor(..)))
+    }
+
     fn at(&self, address: usize, is_written: bool) -> impl Iterator<Item = usize> {
         self.0
             .at(address)
@@ -130,6 +139,11 @@ fn compare(
     if after == *before {
         return Ok(());
     }
+    if key_checks(&after) < key_checks(before) {
+        return Err(LimboError::InternalError(format!(
+            "{editor} has broken the compiled program: a check of a foreign key is lost"
+        )));
+    }
     let mut found = defects(&after);
     if !found.is_empty() {
         let known = defects(before);
@@ -141,6 +155,16 @@ fn compare(
     Err(LimboError::InternalError(format!(
         "{editor} has broken the compiled program: instruction {address} {defect}"
     )))
+}
+
+/// Counts the checks of foreign keys that can run, and those that an edit has waived or refused.
+fn key_checks(program: &Summary) -> usize {
+    if program.key_checks.is_empty() {
+        return program.waived_checks;
+    }
+    let reached = keys::reached(program, [&[0], &*program.refused].concat(), |_| false);
+    let checks = program.key_checks.iter();
+    program.waived_checks + checks.filter(|it| reached.get(**it) == Some(&true)).count()
 }
 
 fn defects(program: &Summary) -> Defects {

@@ -98,11 +98,9 @@ pub fn step(
         if let Some(Definition::VirtualTable(_)) = info.definition.as_deref() {
             return Ok(StepResult::Busy);
         }
-        // The session decides whether the new program may run on this thread.
-        if client
-            .functions
-            .may_block(statement.get_program().prepared())
-        {
+        // The session decides whether the new program needs a savepoint, and may run on this thread.
+        let program = statement.get_program().prepared();
+        if program.change_cnt_on || client.functions.may_block(program) {
             return Ok(StepResult::Yield);
         }
     }

@@ -238,18 +238,10 @@ pub fn counts_children(program: &PreparedProgram) -> bool {
     contains(program, |insn| matches!(insn, Insn::FkCounter { .. }))
 }
 
-/// Returns whether a program can fail because a value is not an integer.
+/// Returns whether a program can fail because of the type of a value.
 pub fn converts(program: &PreparedProgram) -> bool {
-    contains(program, |insn| matches!(insn, Insn::MustBeInt { .. }))
-}
-
-/// Returns whether a program checks a constraint that declares ON CONFLICT FAIL.
-pub fn has_fail_clause(program: &PreparedProgram) -> bool {
-    contains(program, |insn| match insn {
-        Insn::Halt { on_error, .. } | Insn::HaltIfNull { on_error, .. } => {
-            *on_error == Some(ResolveType::Fail)
-        }
-        _ => false,
+    contains(program, |insn| {
+        matches!(insn, Insn::MustBeInt { .. } | Insn::TypeCheck { .. })
     })
 }
 

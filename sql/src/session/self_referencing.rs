@@ -51,10 +51,10 @@ impl Session {
         if !keeps_changes {
             self.set_counters(statement.counters);
             self.roll_back_to("ferrolite_tree")?;
-            if let Ok(Orphans::Left(now)) = left
+            if let Ok(Orphans::Left(now)) = &left
                 && tree
                     .count_orphans(&self.client)
-                    .is_ok_and(|before| now > before)
+                    .is_ok_and(|before| now.exceeds(&before))
             {
                 left = Ok(Orphans::New);
             }

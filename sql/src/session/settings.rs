@@ -189,7 +189,13 @@ impl Session {
 
     /// Prepares the session for a run of `statement`.
     pub(super) fn before(&self, statement: &mut Statement) -> Result<(), Error> {
-        if statement.kind == Kind::Commit && self.client.is_on(settings::DEFER_FOREIGN_KEYS) {
+        // A commit may publish the session's schema.
+        let releases = || {
+            statement.kind == Kind::Control && self.transaction.commits(statement.inner.get_sql())
+        };
+        if self.client.is_on(settings::DEFER_FOREIGN_KEYS)
+            && (statement.kind == Kind::Commit || releases())
+        {
             dialect::restore_foreign_keys(&self.client)?;
         }
         // The setting changes with each client of a pooled session, and most statements do not depend on it.
@@ -237,7 +243,6 @@ impl Session {
         let Change { name, value } = change;
         let is_on = value != 0;
         if name == settings::DEFER_FOREIGN_KEYS
-            && !is_on
             && let Err(error) = dialect::restore_foreign_keys(&self.client)
         {
             log::warn!(error:%; "foreign keys may remain deferred in a session");

@@ -7,13 +7,14 @@
 //!
 //! SQLite counts violations and their resolutions until the end of the statement. The engine does so only for deferred
 //! keys, and fails at once for the others. If a statement fails on a foreign key and a later row might have resolved
-//! the violation, it is therefore run again with all keys deferred. It succeeds if the number of orphans has not
-//! increased.
+//! the violation, it is therefore run again with all keys deferred. It succeeds if it leaves no new orphan in the
+//! tables that its program writes to, or in their children.
 //!
 //! For deferred keys the engine counts until COMMIT, but through an index it counts only one child per parent. Before a
 //! COMMIT, the parent keys that [may have orphans](dialect) are therefore looked up, and after a COMMIT that fails on a
 //! foreign key the orphans are counted.
 
+use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::pragma::Change;
 use ferrolite_sql_runtime::budget::long_instructions::stoppable;
@@ -62,7 +63,7 @@ impl Session {
         Ok(Step::Done)
     }
 
-    /// Returns whether the open transaction has increased the number of orphans of deferred keys.
+    /// Returns whether the open transaction has made new orphans of deferred keys.
     pub(super) fn has_new_orphans(&self) -> Result<bool, Error> {
         let are_all = self.client.is_on(settings::DEFER_FOREIGN_KEYS);
         let count = |session: &Self| {
@@ -73,7 +74,7 @@ impl Session {
         };
         let left = count(self)?;
         // A new session sees the committed state.
-        Ok(left > 0 && left > count(&self.database.connect()?)?)
+        Ok(!left.is_empty() && left.exceeds(&count(&self.database.connect()?)?))
     }
 
     /// Retries a statement that has failed with `error` and was rolled back, if the error may be spurious. Otherwise
@@ -93,10 +94,10 @@ impl Session {
         {
             return Err(error);
         }
-        let Some(tables) = dialect::may_resolve_violation(&self.client, statement.inner.get_sql())
-        else {
+        let tables = keys::written_tables(statement.inner.get_program().prepared());
+        if !dialect::may_resolve_violation(&self.client, statement.inner.get_sql(), &tables) {
             return Err(error);
-        };
+        }
         statement.inner.reset_best_effort();
         self.set_counters(statement.counters);
         if self.budget.has_allowance() {
@@ -104,23 +105,15 @@ impl Session {
             return Err(Error::AllowanceExceeded);
         }
         let is_autocommit = self.connection.get_auto_commit();
-        let is_asked = |child: &BTreeTable, key: &ForeignKey| {
-            let mut tables = tables.iter();
-            let is_touched = tables.any(|table| {
-                table.eq_ignore_ascii_case(&child.name)
-                    || table.eq_ignore_ascii_case(&key.parent_table)
-            });
-            is_touched && (is_autocommit || !key.deferred)
-        };
         if statement.inner.num_columns() > 0 {
-            return self.retry_returning(statement, is_asked);
+            return self.retry_returning(statement, &tables);
         }
         if is_autocommit {
             let begun =
                 ferrolite_sql_runtime::transaction::begin(&self.connection, "BEGIN IMMEDIATE");
             begun.map_err(|error| self.explain_write(error))?;
         }
-        let checked = self.run_counted(statement, error, is_asked);
+        let checked = self.run_counted(statement, error, tables, is_autocommit);
         let changes = self.connection.changes();
         let ended = match is_autocommit {
             true => self.end_counted(checked.is_ok()),
@@ -134,55 +127,56 @@ impl Session {
         Ok(Step::Done)
     }
 
-    /// Runs a statement with RETURNING to its first row. It [checks](returning) the selected keys before that.
-    fn retry_returning(
-        &self,
-        statement: &mut Statement,
-        is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
-    ) -> Result<Step, Error> {
-        let queries = orphan_queries::queries(&self.connection, is_asked);
+    /// Runs a statement with RETURNING to its first row. It [checks](returning) the keys of its `tables` before that.
+    fn retry_returning(&self, statement: &mut Statement, tables: &[String]) -> Result<Step, Error> {
+        let commits = self.connection.get_auto_commit();
+        let queries = orphan_queries::queries(&self.connection, keys_of(tables, commits));
         self.client.recompile_statements();
         let start = || self.advance_atomically(statement);
-        let commits = self.connection.get_auto_commit();
-        let started =
-            queries.and_then(|it| returning::with_check(&self.connection, it, commits, start));
+        let started = queries.and_then(|it| {
+            returning::with_check(&self.connection, tables.to_vec(), it, commits, start)
+        });
         // The check is valid for this run only.
         self.client.recompile_statements();
         started.map_err(|error| self.explain_write(error))?
     }
 
-    /// Runs a statement in a transaction with all keys deferred. If it increases the number of orphans of the selected
-    /// keys, rolls it back and returns `error`.
+    /// Runs a statement in a transaction with all keys deferred. If it makes new orphans, rolls it back and returns `error`.
     fn run_counted(
         &self,
         statement: &mut Statement,
         error: Error,
-        is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
+        mut tables: Vec<String>,
+        commits: bool,
     ) -> Result<(), Error> {
-        let orphans = || {
-            let counted = orphan_queries::count(&self.connection, &is_asked);
-            counted.map_err(|error| self.explain_write(error))
-        };
         self.execute_own("SAVEPOINT ferrolite_mend")?;
         let is_fail = statement.inner.get_program().prepared().resolve_type == ResolveType::Fail;
         let retry_failed = || {
-            match self.run_deferred(statement, &is_asked) {
+            match self.run_deferred(statement, keys_of(&tables, commits)) {
                 // OR FAIL has stopped before the row that might have resolved the violation.
                 Err(other) if is_fail && other.code() & 0xff == code::CONSTRAINT => {
                     return Err(error);
                 }
                 done => done?,
             }
+            // The program for deferred keys may have further internal triggers.
+            tables.extend(keys::written_tables(
+                statement.inner.get_program().prepared(),
+            ));
+            let orphans = || {
+                let counted = orphan_queries::count(&self.connection, keys_of(&tables, commits));
+                counted.map_err(|error| self.explain_write(error))
+            };
             let left = orphans()?;
-            if left > 0 {
+            if !left.is_empty() {
                 // The orphans may date from a time when keys were not enforced.
                 self.roll_back_to("ferrolite_mend")?;
-                if left > orphans()? {
+                if left.exceeds(&orphans()?) {
                     return Err(error);
                 }
                 statement.inner.reset()?;
                 self.set_counters(statement.counters);
-                self.run_deferred(statement, &is_asked)?;
+                self.run_deferred(statement, keys_of(&tables, commits))?;
             }
             Ok(())
         };
@@ -243,6 +237,19 @@ impl Session {
         self.connection.set_foreign_keys_enabled(true);
         self.complete_rollback();
         ended.map_err(|error| self.explain_write(error))
+    }
+}
+
+/// Selects the keys that have one of the tables as their child or parent. Deferred keys count only if a statement `commits`.
+pub(super) fn keys_of(
+    tables: &[String],
+    commits: bool,
+) -> impl Fn(&BTreeTable, &ForeignKey) -> bool {
+    move |child, key| {
+        let is_end = |it: &String| {
+            it.eq_ignore_ascii_case(&child.name) || it.eq_ignore_ascii_case(&key.parent_table)
+        };
+        (commits || !key.deferred) && tables.iter().any(is_end)
     }
 }
 

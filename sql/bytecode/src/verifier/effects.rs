@@ -4,6 +4,8 @@ use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::{Insn, RegisterOrLiteral};
 use limbo_core::{Func, PreparedProgram};
 
+use super::keys;
+use crate::instructions::numbered;
 use crate::operands::branches;
 use crate::programs::{address, instructions};
 
@@ -47,6 +49,11 @@ pub(super) enum Effect {
 pub(crate) struct Summary {
     pub(crate) registers: usize,
     pub(crate) cursors: usize,
+    /// The addresses of the checks of foreign keys.
+    pub(super) key_checks: Vec<usize>,
+    pub(super) waived_checks: usize,
+    /// The addresses that follow a failure with `SQLITE_ERROR`, by which an edit refuses what follows.
+    pub(super) refused: Vec<usize>,
     effects: Vec<Effect>,
     /// For each instruction, the position of its first effect, and finally the number of effects.
     starts: Vec<usize>,
@@ -57,6 +64,17 @@ impl Summary {
         let mut summary = Self {
             registers: program.max_registers,
             cursors: program.cursor_ref.len(),
+            key_checks: numbered(program)
+                .filter(|(_, it)| keys::is_check(it))
+                .map(|it| it.0)
+                .collect(),
+            waived_checks: instructions(program)
+                .filter(|it| keys::is_waived(it))
+                .count(),
+            refused: numbered(program)
+                .filter(|(_, it)| matches!(it, Insn::Halt { err_code: 1, .. }))
+                .map(|it| it.0 + 1)
+                .collect(),
             effects: Vec::with_capacity(3 * program.insns.len()),
             starts: Vec::with_capacity(program.insns.len() + 1),
         };

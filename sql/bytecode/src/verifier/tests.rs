@@ -8,19 +8,28 @@ use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Database, MemoryIO, OpenFlags, OpenOptions, PreparedProgram, SqliteDialect};
 
+use super::keys;
 use crate::instructions::{add_cursor, copy, integer};
 use crate::programs::{self, allocate, append, goto, insert_before, replace, target};
 
 const SCAN: &str = "SELECT a FROM t";
 
-/// Applies an edit to a statement and the programs that it calls. Returns the verifier's complaint.
-fn verdict(sql: &str, edit: impl Fn(&mut PreparedProgram)) -> Option<String> {
-    let schema = "CREATE TABLE t(a); CREATE TABLE u(a); CREATE TRIGGER r AFTER INSERT ON u BEGIN DELETE FROM t WHERE a; END";
+fn compiled(sql: &str) -> Arc<PreparedProgram> {
+    let schema = "CREATE TABLE t(a); CREATE TABLE u(a); CREATE TRIGGER r AFTER INSERT ON u BEGIN DELETE FROM t WHERE a; END;
+        CREATE TABLE parent(id INTEGER PRIMARY KEY); CREATE TABLE child(p REFERENCES parent); CREATE TABLE item(id INTEGER PRIMARY KEY);
+        CREATE TRIGGER updated AFTER UPDATE ON item BEGIN INSERT INTO child VALUES (4); END;
+        CREATE TRIGGER deleted AFTER DELETE ON item BEGIN DELETE FROM parent; SELECT RAISE(IGNORE); END;
+        PRAGMA foreign_keys = ON";
     let options = OpenOptions::new(Arc::new(SqliteDialect)).flags(OpenFlags::Create);
     let engine = Database::do_open(Arc::new(MemoryIO::new()), ":memory:", options).unwrap();
     let connection = engine.connect(limbo_core::ConnectOpts::new()).unwrap();
     connection.execute(schema).unwrap();
-    let mut program = Arc::clone(connection.prepare(sql).unwrap().get_program().prepared());
+    Arc::clone(connection.prepare(sql).unwrap().get_program().prepared())
+}
+
+/// Applies an edit to a statement and the programs that it calls. Returns the verifier's complaint.
+fn verdict(sql: &str, edit: impl Fn(&mut PreparedProgram)) -> Option<String> {
+    let mut program = compiled(sql);
     let edited = programs::edit_all_as(&"the edit", &mut program, &mut |program| {
         edit(program);
         Ok(())
@@ -177,4 +186,78 @@ fn a_large_program_is_verified_without_its_flow() {
     assert_reported(&sql, "while it is not open", |it| {
         remove(it, |it| matches!(it, Insn::OpenRead { .. }))
     });
+}
+
+/// Like [`verdict`], and also follows the counted violations.
+fn key_verdict(sql: &str, edit: impl Fn(&mut PreparedProgram)) -> Result<(), String> {
+    let mut program = compiled(sql);
+    let edited = programs::edit_all_as(&"the edit", &mut program, &mut |program| {
+        edit(program);
+        Ok(())
+    });
+    edited
+        .and_then(|()| keys::verify(&program))
+        .map_err(|error| error.to_string())
+}
+
+#[test]
+fn an_edit_must_keep_or_waive_each_check_of_a_key() {
+    for sql in ["DELETE FROM parent", "INSERT INTO child VALUES (1)"] {
+        assert_eq!(key_verdict(sql, |_| {}), Ok(()));
+        let removed = key_verdict(sql, |it| remove(it, keys::is_check));
+        assert!(
+            removed
+                .unwrap_err()
+                .contains("a check of a foreign key is lost")
+        );
+        let bypassed = key_verdict(sql, |it| {
+            let end = find(it, |it| matches!(it, Insn::Halt { err_code: 0, .. }));
+            replace(it, 1, goto(end)).unwrap();
+        });
+        assert!(
+            bypassed
+                .unwrap_err()
+                .contains("a check of a foreign key is lost")
+        );
+        assert_eq!(
+            key_verdict(sql, |it| programs::instructions_mut(it)
+                .for_each(keys::waive)),
+            Ok(())
+        );
+    }
+}
+
+#[test]
+fn a_counted_violation_must_be_tested_before_each_exit() {
+    let test = |it: &Insn| matches!(it, Insn::FkCheck { .. });
+    let returning = "DELETE FROM parent RETURNING id";
+    assert_eq!(key_verdict(returning, |_| {}), Ok(()));
+    assert!(
+        key_verdict(returning, |it| remove(it, test))
+            .unwrap_err()
+            .contains("could keep")
+    );
+
+    let ignoring = "DELETE FROM item";
+    assert!(
+        key_verdict(ignoring, |_| {})
+            .unwrap_err()
+            .contains("could keep")
+    );
+    let tested = key_verdict(ignoring, |it| {
+        let exit = programs::instructions(it).position(keys::ignores);
+        if let Some(exit) = exit {
+            insert_before(it, exit, [Insn::FkCheck { deferred: false }]).unwrap();
+        }
+    });
+    assert_eq!(tested, Ok(()));
+}
+
+/// The text of this statement does not show that it writes to `child`.
+#[test]
+fn a_retry_must_count_the_orphans_of_each_written_table() {
+    let upsert = compiled("INSERT INTO item VALUES (1), (2) ON CONFLICT DO UPDATE SET id = 3");
+    let error = keys::verify_counted(&upsert, &["item".to_owned()]).unwrap_err();
+    assert!(error.to_string().contains("after a write to child"));
+    assert_eq!(keys::written_tables(&upsert), ["child", "item"]);
 }

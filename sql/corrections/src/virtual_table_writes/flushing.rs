@@ -11,10 +11,11 @@ use std::sync::atomic::Ordering;
 use ferrolite_sql_bytecode::instructions::numbered;
 use ferrolite_sql_bytecode::programs::{self, Handle};
 use ferrolite_sql_bytecode::recognition::Recognition;
+use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram};
+use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::virtual_tables::{self, State, stand_in, state};
-use ferrolite_sql_runtime::{budget, transaction};
 use limbo_core::{Connection, QueryMode, Statement, TEMP_DB_ID, Value};
 use turso_parser::ast::ResolveType;
 
@@ -55,7 +56,7 @@ pub fn prepare_internal(connection: &Arc<Connection>, sql: &str) -> Result<State
 /// Returns whether an error may end a program and keep its changes so far.
 pub fn may_keep_changes(program: &PreparedProgram) -> bool {
     programs::any(program, &|it| {
-        it.resolve_type == ResolveType::Fail || transaction::has_fail_clause(it)
+        it.resolve_type == ResolveType::Fail || keys::has_fail_clause(it)
     })
 }
 

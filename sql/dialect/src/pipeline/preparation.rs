@@ -70,8 +70,16 @@ pub(crate) const PREPARATION: &[Rule<Preparation<'static>>] = &[
     Rule {
         name: "defer_foreign_keys",
         kind: ForeignKeys,
-        applies: |it| defer_pragma::lifts_restrict(it.session),
-        apply: |it| defer_pragma::install(it.session),
+        applies: |it| {
+            defer_pragma::lifts_restrict(it.session)
+                || !it.session.defers_keys()
+                    && (patterns::target(it.stmt).is_some()
+                        || matches!(it.stmt, Stmt::DropTable { .. }))
+        },
+        apply: |it| match it.session.defers_keys() {
+            true => defer_pragma::install(it.session),
+            false => defer_pragma::uninstall(it.session),
+        },
     },
     // Before the rules that change the schema for this statement: it removes internal triggers that it does not
     // expect, and they mark their result as already rewritten.

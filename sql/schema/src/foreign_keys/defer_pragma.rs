@@ -43,6 +43,16 @@ pub fn install(client: &SessionContext) -> Result {
     Ok(())
 }
 
+/// Restores the keys if the pragma is off. ROLLBACK TO may have brought back a schema from the time when it was on.
+pub fn uninstall(client: &SessionContext) -> Result {
+    let schema = || client.connection.current_schema();
+    if !client.is_on(DEFER_FOREIGN_KEYS) && client.deferred.is_replaced_by(&schema()) {
+        restore(client)?;
+        client.deferred.is_replaced_by(&schema());
+    }
+    Ok(())
+}
+
 /// Whether RESTRICT currently acts as NO ACTION.
 pub fn lifts_restrict(client: &SessionContext) -> bool {
     client.defers_keys() && client.settings().get(DEFER_FOREIGN_KEYS) != FOR_RETRY

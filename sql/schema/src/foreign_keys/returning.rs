@@ -17,17 +17,27 @@ use ferrolite_sql_bytecode::native;
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::allocate;
 use ferrolite_sql_bytecode::recognition::Recognition;
+use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use ferrolite_sql_runtime::error::code;
 use ferrolite_sql_runtime::transaction;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::{Connection, LimboError, Register, Value};
+use turso_parser::ast::ResolveType;
 
 use super::orphan_queries;
 
+/// The check of a statement that is being retried.
+#[derive(Clone)]
+struct Check {
+    call: Insn,
+    covers_deferred: bool,
+    /// The tables whose keys it covers.
+    tables: Vec<String>,
+}
+
 thread_local! {
-    /// The call that checks the statement which is being retried, and whether it covers deferred keys.
-    static CHECK: RefCell<Option<(Insn, bool)>> = const { RefCell::new(None) };
+    static CHECK: RefCell<Option<Check>> = const { RefCell::new(None) };
 }
 
 /// Empties [`CHECK`], also when the engine panics.
@@ -39,17 +49,19 @@ impl Drop for Retrying {
     }
 }
 
-/// Runs `act`, which compiles and starts a statement. That statement fails if it adds to the orphans that `queries` find.
+/// Runs `act`, which compiles and starts a statement. That statement fails if it adds to the orphans that `queries` find
+/// for the keys of `tables`.
 pub fn with_check<T>(
     connection: &Arc<Connection>,
+    tables: Vec<String>,
     queries: Vec<String>,
     covers_deferred: bool,
     act: impl FnOnce() -> T,
 ) -> Result<T> {
     let before = orphan_queries::count_rows(&queries, |sql| connection.prepare(sql))?;
     let check = move |connection: &Arc<Connection>, _: &[Register]| {
-        if orphan_queries::count_rows(&queries, |sql| transaction::part(connection, sql))? > before
-        {
+        let left = orphan_queries::count_rows(&queries, |sql| transaction::part(connection, sql))?;
+        if left.exceeds(&before) {
             let message = "FOREIGN KEY constraint failed".to_owned();
             return Err(LimboError::ForeignKeyConstraint(message));
         }
@@ -58,7 +70,11 @@ pub fn with_check<T>(
     // The registers are chosen when the program is edited.
     let call = native::call(connection, "ferrolite_orphans", (0, 0), 0, check)?;
     let _retrying = Retrying;
-    CHECK.set(Some((call, covers_deferred)));
+    CHECK.set(Some(Check {
+        call,
+        covers_deferred,
+        tables,
+    }));
     Ok(act())
 }
 
@@ -67,9 +83,15 @@ pub fn applies() -> bool {
 }
 
 pub fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
-    let Some((mut call, covers_deferred)) = CHECK.with_borrow(Clone::clone) else {
+    let Some(Check {
+        mut call,
+        covers_deferred,
+        tables,
+    }) = CHECK.with_borrow(Clone::clone)
+    else {
         return Ok(Recognition::Complete);
     };
+    keys::verify_counted(program, &tables)?;
     if let Insn::Function {
         start_reg, dest, ..
     } = &mut call
@@ -78,20 +100,42 @@ pub fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
         *start_reg = *dest;
     }
     let mut is_checked = is_called(program);
+    if program.resolve_type == ResolveType::Fail {
+        program.resolve_type = ResolveType::Abort;
+    }
     for instruction in programs::instructions_mut(program) {
-        *instruction = match instruction {
+        match instruction {
             Insn::FkCheck { deferred: false } => {
                 is_checked = true;
-                call.clone()
+                *instruction = call.clone();
             }
-            Insn::FkCounter { deferred, .. } if covers_deferred || !*deferred => Insn::Noop,
+            Insn::FkCounter { deferred, .. } if covers_deferred || !*deferred => {
+                keys::waive(instruction)
+            }
             Insn::Halt {
                 err_code,
                 constraint_info: Some(_),
                 ..
-            } if *err_code == code::CONSTRAINT_FOREIGNKEY as usize => Insn::Noop,
-            _ => continue,
-        };
+            } if *err_code == code::CONSTRAINT_FOREIGNKEY as usize => keys::waive(instruction),
+            // The statement would keep its changes without the check.
+            Insn::Halt { on_error, .. } | Insn::HaltIfNull { on_error, .. }
+                if *on_error == Some(ResolveType::Fail) =>
+            {
+                *on_error = Some(ResolveType::Abort);
+            }
+            _ => {}
+        }
     }
-    Ok(Recognition::complete_if(is_checked))
+    if is_checked {
+        return Ok(Recognition::Complete);
+    }
+    // If only its triggers concern keys, a statement has no test before the loop that returns its rows.
+    let row = programs::instructions(program).position(|it| matches!(it, Insn::ResultRow { .. }));
+    let is_start =
+        |address: &usize| matches!(programs::at(program, *address), Some(Insn::Rewind { .. }));
+    let Some(start) = (0..row.unwrap_or(0)).rfind(is_start) else {
+        return Ok(Recognition::Failed);
+    };
+    programs::insert_before(program, start, [call])?;
+    Ok(Recognition::Complete)
 }

@@ -424,3 +424,48 @@ fn a_child_is_dropped_before_the_commit() {
         SELECT id FROM p => 8 9",
     );
 }
+
+/// The program that the statement had when its run began needed no savepoint.
+#[test]
+fn a_recompiled_statement_keeps_no_orphan_after_fail() {
+    let (_directory, _database, mut session) = open();
+    for sql in [
+        "CREATE TABLE parent(id INTEGER PRIMARY KEY)",
+        "CREATE TABLE child(p REFERENCES parent)",
+    ] {
+        run(&mut session, sql).unwrap();
+    }
+    let insert = session.prepare("INSERT INTO child VALUES (5), (NULL)");
+    let mut insert = insert.unwrap().unwrap();
+    let trigger = "CREATE TRIGGER g AFTER INSERT ON child WHEN NEW.p IS NULL BEGIN SELECT RAISE(FAIL, 'stop'); END";
+    run(&mut session, trigger).unwrap();
+    session.take_write_lock(session.database().write_queue().try_take().unwrap());
+    let error = session.step(&mut insert).unwrap_err();
+    session.settle(drop);
+    assert_eq!(error.to_string(), "FOREIGN KEY constraint failed");
+    assert_eq!(run(&mut session, "SELECT * FROM child").unwrap(), "");
+}
+
+#[test]
+fn other_sessions_do_not_inherit_deferred_keys() {
+    let (_directory, database, mut session) = open();
+    for sql in [
+        "CREATE TABLE parent(id INTEGER PRIMARY KEY)",
+        "SAVEPOINT migration",
+        "PRAGMA defer_foreign_keys = ON",
+        "CREATE TABLE child(p REFERENCES parent ON DELETE RESTRICT)",
+        "INSERT INTO child VALUES (NULL)",
+        "RELEASE migration",
+    ] {
+        run(&mut session, sql).unwrap();
+    }
+    let mut other = database.connect().unwrap();
+    let action = run(
+        &mut other,
+        "SELECT on_delete FROM pragma_foreign_key_list('child')",
+    );
+    assert_eq!(action.unwrap(), "RESTRICT");
+    run(&mut other, "BEGIN").unwrap();
+    let error = run(&mut other, "INSERT INTO child VALUES (1)").unwrap_err();
+    assert_eq!(error.to_string(), "FOREIGN KEY constraint failed");
+}

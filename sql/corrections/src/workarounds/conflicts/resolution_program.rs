@@ -14,6 +14,7 @@
 use ferrolite_sql_bytecode::instructions::{at_mut, copy};
 use ferrolite_sql_bytecode::programs::{self, goto, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
+use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram, instructions};
 use ferrolite_sql_runtime::error::code;
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -42,6 +43,9 @@ fn unexpected() -> LimboError {
 }
 
 pub(crate) fn edit(program: &mut PreparedProgram, plan: &Plan) -> Result<Recognition> {
+    if plan.keys.is_empty() && !plan.skips_invalid {
+        return Ok(Recognition::Complete);
+    }
     let Some(write) = insert_program::write(program) else {
         return Ok(Recognition::Failed);
     };
@@ -197,13 +201,16 @@ fn keep_deletions(
         matches!(instruction, Some(Insn::Insert { cursor, .. }) if *cursor == write.cursor)
     };
     let end = (clause..row_done).find(is_rewrite).ok_or_else(unexpected)?;
+    let placeholder = programs::instructions_mut(program)
+        .take(row_done)
+        .skip(clause);
+    placeholder.for_each(keys::waive_all);
     let (row_done, exit) = (target(row_done), target(end));
     for instruction in programs::instructions_mut(program).take(end).skip(clause) {
         match instruction {
             Insn::Halt { .. }
             | Insn::HaltIfNull { .. }
             | Insn::Program { .. }
-            | Insn::FkCounter { .. }
             | Insn::IdxInsert { .. } => *instruction = Insn::Noop,
             Insn::SeekRowid { target_pc, .. } if *target_pc == row_done => *target_pc = exit,
             _ => {}

@@ -1,0 +1,88 @@
+-- @ a trigger that DO UPDATE fires leaves no orphan
+PRAGMA foreign_keys = ON; CREATE TABLE owner(id INTEGER PRIMARY KEY); CREATE TABLE item(code TEXT UNIQUE, n INT, owner INT REFERENCES owner);
+CREATE TABLE history(owner INT REFERENCES owner); INSERT INTO item VALUES ('a', 0, NULL);
+CREATE TRIGGER noted AFTER UPDATE ON item BEGIN INSERT INTO history VALUES (4); END;
+INSERT INTO item VALUES ('a', 1, NULL), ('b', 1, NULL) ON CONFLICT (code) DO UPDATE SET n = excluded.n;
+INSERT INTO item SELECT code, 1, NULL FROM item WHERE true ON CONFLICT (code) DO UPDATE SET n = excluded.n RETURNING n;
+BEGIN; INSERT INTO item VALUES ('a', 1, NULL), ('b', 1, NULL) ON CONFLICT (code) DO UPDATE SET n = excluded.n; COMMIT;
+DROP TRIGGER noted; CREATE TRIGGER noted BEFORE UPDATE ON item BEGIN INSERT INTO history SELECT 4 FROM item; END;
+CREATE TABLE feed(code); CREATE TRIGGER fed AFTER INSERT ON feed BEGIN INSERT INTO item VALUES (NEW.code, 2, NULL) ON CONFLICT DO UPDATE SET n = 2; UPDATE owner SET id = id; END;
+INSERT INTO feed VALUES ('a'); INSERT INTO item VALUES ('a', 1, NULL), ('b', 1, NULL) ON CONFLICT (code) DO UPDATE SET n = excluded.n;
+SELECT * FROM item; SELECT * FROM history;
+-- @ an action that DO UPDATE causes leaves no orphan
+PRAGMA foreign_keys = ON; CREATE TABLE top(id INTEGER PRIMARY KEY); CREATE TABLE item(id INTEGER PRIMARY KEY, code UNIQUE, top REFERENCES top);
+CREATE TABLE part(item INT UNIQUE REFERENCES item ON UPDATE CASCADE); CREATE TABLE screw(part REFERENCES part(item));
+INSERT INTO item VALUES (1, 'a', NULL); INSERT INTO part VALUES (1); INSERT INTO screw VALUES (1);
+INSERT INTO item VALUES (5, 'a', NULL), (6, 'b', NULL) ON CONFLICT (code) DO UPDATE SET id = excluded.id;
+SELECT * FROM item, part, screw;
+-- @ a temporary trigger or a view leaves no orphan
+PRAGMA foreign_keys = ON; CREATE TABLE tree(id INTEGER PRIMARY KEY, up REFERENCES tree); CREATE TABLE owner(id INTEGER PRIMARY KEY);
+CREATE TABLE history(owner INT REFERENCES owner); INSERT INTO tree VALUES (1, NULL), (2, 1);
+CREATE TEMP TRIGGER noted AFTER DELETE ON tree BEGIN INSERT INTO history VALUES (4); END;
+DELETE FROM tree; DELETE FROM tree RETURNING id; SELECT * FROM history; DROP TRIGGER noted;
+CREATE VIEW log AS SELECT 1 AS owner; CREATE TRIGGER logged INSTEAD OF INSERT ON log BEGIN INSERT INTO history VALUES (NEW.owner); END;
+CREATE TRIGGER noted AFTER DELETE ON tree BEGIN INSERT INTO log VALUES (4); END;
+DELETE FROM tree; SELECT * FROM history; SELECT * FROM tree;
+-- @ RAISE(IGNORE) does not discard a violation
+PRAGMA foreign_keys = ON; CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p); CREATE TABLE go(what);
+INSERT INTO p VALUES (1); INSERT INTO c VALUES (1);
+CREATE TRIGGER inserts AFTER INSERT ON go WHEN NEW.what = 1 BEGIN INSERT INTO c VALUES (7), (1); SELECT RAISE(IGNORE); END;
+CREATE TRIGGER updates BEFORE INSERT ON go WHEN NEW.what = 2 BEGIN UPDATE c SET p = 8; SELECT RAISE(IGNORE); END;
+CREATE TRIGGER deletes AFTER INSERT ON go WHEN NEW.what = 3 BEGIN DELETE FROM p; SELECT RAISE(IGNORE); END;
+CREATE TRIGGER mends AFTER INSERT ON go WHEN NEW.what = 4 BEGIN INSERT INTO c VALUES (9), (9); SELECT RAISE(IGNORE); END;
+CREATE TRIGGER adds AFTER INSERT ON go WHEN NEW.what = 5 BEGIN INSERT INTO p VALUES (9); END;
+INSERT INTO go VALUES (1); INSERT INTO go VALUES (2); INSERT INTO go VALUES (3); INSERT INTO go VALUES (4); SELECT * FROM p, c;
+INSERT INTO go VALUES (4), (5); SELECT * FROM p, c; PRAGMA foreign_key_check;
+-- @ FAIL in a trigger does not keep an orphan
+PRAGMA foreign_keys = ON; CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p); CREATE TABLE go(what UNIQUE); CREATE TABLE once(a UNIQUE ON CONFLICT FAIL);
+CREATE TRIGGER fails AFTER INSERT ON go WHEN NEW.what = 1 BEGIN INSERT INTO c VALUES (7), (8); SELECT RAISE(FAIL, 'stop'); END;
+CREATE TRIGGER stops AFTER INSERT ON c WHEN NEW.p IS NULL BEGIN SELECT RAISE(FAIL, 'stop'); END;
+CREATE TRIGGER repeats AFTER INSERT ON go WHEN NEW.what = 2 BEGIN INSERT INTO c VALUES (7), (8); INSERT INTO once VALUES (1), (1); END;
+INSERT INTO go VALUES (1); SELECT * FROM c; INSERT INTO c VALUES (5), (NULL); SELECT * FROM c; INSERT INTO go VALUES (2); SELECT * FROM c;
+BEGIN; INSERT INTO go VALUES (1); INSERT INTO c VALUES (5), (NULL) RETURNING p; COMMIT; SELECT * FROM c; SELECT * FROM go;
+-- @ an old orphan does not excuse a new one
+CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(id INTEGER PRIMARY KEY, p REFERENCES p);
+CREATE TABLE d(id INTEGER PRIMARY KEY, p REFERENCES p DEFERRABLE INITIALLY DEFERRED); CREATE TABLE tree(id INTEGER PRIMARY KEY, up REFERENCES tree);
+PRAGMA foreign_keys = OFF; INSERT INTO c VALUES (1, 70); INSERT INTO d VALUES (1, 70); INSERT INTO tree VALUES (1, 70), (2, NULL), (3, 2); PRAGMA foreign_keys = ON;
+REPLACE INTO c VALUES (1, 71), (2, NULL); REPLACE INTO c VALUES (1, 72), (2, NULL) RETURNING id; SELECT * FROM c;
+REPLACE INTO d VALUES (1, 71); REPLACE INTO d VALUES (1, 72), (2, NULL); SELECT * FROM d;
+BEGIN; DELETE FROM d; INSERT INTO d VALUES (2, 73); COMMIT; ROLLBACK; SELECT * FROM d;
+DELETE FROM tree WHERE id < 3; SELECT * FROM tree;
+-- @ defer_foreign_keys ends with its transaction
+PRAGMA foreign_keys = ON; CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p);
+BEGIN; PRAGMA defer_foreign_keys = ON; CREATE TABLE a(x); INSERT INTO c VALUES (NULL); COMMIT;
+BEGIN; CREATE TABLE b(x); ROLLBACK; BEGIN; INSERT INTO c VALUES (1); ROLLBACK;
+SAVEPOINT s; PRAGMA defer_foreign_keys = ON; CREATE TABLE b(x); INSERT INTO c VALUES (NULL); RELEASE s;
+BEGIN; CREATE TABLE d(x); ROLLBACK; BEGIN; INSERT INTO c VALUES (2); ROLLBACK;
+PRAGMA defer_foreign_keys = ON; CREATE TABLE d(x);
+BEGIN; CREATE TABLE e(x); ROLLBACK; BEGIN; INSERT INTO c VALUES (3); ROLLBACK;
+BEGIN; PRAGMA defer_foreign_keys = ON; INSERT INTO c VALUES (NULL); SAVEPOINT s; PRAGMA defer_foreign_keys = OFF; CREATE TABLE e(x); ROLLBACK TO s;
+INSERT INTO c VALUES (4); ROLLBACK;
+-- @ a foreign key does not compute other generated columns
+PRAGMA foreign_keys = ON; CREATE TABLE p(a, b, PRIMARY KEY (a, b));
+CREATE TABLE c(k INTEGER PRIMARY KEY, i INT, s TEXT, j TEXT, h AS (coalesce(s, '')), p INT, q INT, g AS (j ->> 'b'), d TEXT,
+  FOREIGN KEY (p, q) REFERENCES p DEFERRABLE INITIALLY DEFERRED) WITHOUT ROWID;
+INSERT INTO c VALUES (1, 1, '', '{"b":1}', 4, NULL, 'x'), (5, 1, '7', '{"b":2}', NULL, NULL, 'x');
+UPDATE c SET d = 'y', p = p, i = (SELECT z.i FROM c z WHERE z.k = 2); SELECT * FROM c;
+CREATE TABLE label(name TEXT UNIQUE, kind TEXT, doc AS (json_object(kind, 1))); INSERT INTO label VALUES ('a', 'x'), ('b', 'y'), ('c', 'z');
+CREATE TABLE use(label REFERENCES label(name), kind TEXT, doc AS (json_object(kind, 1))); INSERT INTO use VALUES ('a', 'x');
+UPDATE use SET label = 'b'; UPDATE label SET name = 'd' WHERE name = 'a'; DELETE FROM label WHERE name = 'b'; DELETE FROM label WHERE name = 'c';
+INSERT INTO label VALUES ('d', 'w') ON CONFLICT DO UPDATE SET name = 'e'; REPLACE INTO label VALUES ('b', 'v'); SELECT * FROM label, use;
+-- @ a foreign key on a column that is generated from a generated one
+PRAGMA foreign_keys = ON; CREATE TABLE p(n, tens INT AS (n || '0'), k AS (tens + 1) UNIQUE); CREATE TABLE c(k REFERENCES p(k) DEFERRABLE INITIALLY DEFERRED);
+INSERT INTO p VALUES (1), (2), (3); INSERT INTO c VALUES (11); DELETE FROM p WHERE n = 1; UPDATE p SET n = 4 WHERE n = 1; DELETE FROM p WHERE n = 3; SELECT n FROM p;
+-- @ such a key beside a third generated column
+-- differs: rejected, because the engine would compute another key
+PRAGMA foreign_keys = ON; CREATE TABLE p(doc, kind AS (doc ->> 'a'), n, tens AS (n * 10), k AS (tens + 1) UNIQUE); CREATE TABLE c(k REFERENCES p(k)); DELETE FROM p;
+-- @ REPLACE with a unique index on a generated column
+PRAGMA foreign_keys = ON; CREATE TABLE person(id INTEGER PRIMARY KEY, mail TEXT, folded AS (lower(mail)) STORED, size INT AS (length(folded) || ''));
+CREATE UNIQUE INDEX person_folded ON person(folded); CREATE UNIQUE INDEX person_size ON person(size, folded COLLATE NOCASE);
+CREATE TABLE post(author INT REFERENCES person ON UPDATE CASCADE DEFERRABLE INITIALLY DEFERRED); CREATE INDEX by_author ON post(author);
+INSERT OR REPLACE INTO person(id, mail) VALUES (1, 'A'), (2, 'B'); INSERT INTO post VALUES (1), (1);
+INSERT OR REPLACE INTO person(id, mail) VALUES (3, 'a'); INSERT OR REPLACE INTO person(id, mail) VALUES (3, 'b');
+UPDATE OR REPLACE person SET mail = 'a' WHERE id = 3; BEGIN; REPLACE INTO person(id, mail) VALUES (4, 'a'); COMMIT; ROLLBACK; SELECT * FROM person;
+-- @ RETURNING where only a trigger concerns a foreign key
+PRAGMA foreign_keys = ON; CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p); CREATE TABLE t(k UNIQUE, n); INSERT INTO t VALUES (1, 0), (2, 0);
+CREATE TRIGGER g AFTER UPDATE ON t BEGIN INSERT INTO c VALUES (NEW.n); INSERT INTO p SELECT 5 WHERE NEW.k = 2; END;
+INSERT INTO t VALUES (1, 4), (3, 0) ON CONFLICT DO UPDATE SET n = excluded.n RETURNING *; UPDATE t SET n = 6 RETURNING *;
+INSERT INTO t VALUES (1, 5), (2, 5) ON CONFLICT DO UPDATE SET n = excluded.n RETURNING *; SELECT * FROM c;
