@@ -1,13 +1,16 @@
 //! Constant defaults: the value of a column in the records that predate ADD COLUMN.
 //!
 //! ```sql
-//! CREATE TABLE t(a, b DEFAULT -'5', c DEFAULT (CAST('7' AS INT)))
-//! CREATE TABLE t(a, b DEFAULT -5, c DEFAULT 7)
+//! CREATE TABLE t(a, b DEFAULT -'5', c DEFAULT (CAST('7' AS INT)), d INT DEFAULT '5.00', e DEFAULT "false")
+//! CREATE TABLE t(a, b DEFAULT -5, c DEFAULT 7, d INT DEFAULT ((5)), e DEFAULT (('false')))
 //! ```
 //!
-//! SQLite evaluates literals, signs and casts for such a record. The engine ignores the sign of a string or blob, reads
-//! the smallest integer as a REAL, takes a cast for NULL, and misreads some strings with an extreme exponent. It
-//! therefore receives the value as a literal. The stored text is unchanged.
+//! SQLite evaluates literals, signs and casts for such a record, and applies the column's affinity. The engine ignores the
+//! sign of a string or blob, reads the smallest integer as a REAL, takes a cast for NULL, misreads some strings with an
+//! extreme exponent, and leaves a whole number a REAL. It therefore receives the value as a literal. Its parser also
+//! takes a quoted `true` or `false` for the constant. The stored text is unchanged.
+
+use std::borrow::Cow;
 
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_bytecode::affinity::{ParsedNumber, try_for_float};
@@ -15,11 +18,13 @@ use ferrolite_sql_functions::last_edits::exact_reals::{Extent, extreme};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
-use limbo_core::{Numeric, Value};
+use limbo_core::schema::Column;
+use limbo_core::{Numeric, Value, ValueRef};
 use turso_parser::ast::{
     ColumnConstraint, CreateTableBody, Expr, Literal, Stmt, UnaryOperator, blob_literal_bytes,
 };
 
+use super::create_table_text::{Edits, TableText};
 use super::exact_numbers;
 
 /// Returns the value of a default, or `None` if SQLite does not consider it constant.
@@ -59,16 +64,114 @@ pub fn value(default: &Expr) -> Option<Value> {
     }
 }
 
-/// Whether a default negates a string such as `'3.0'`. SQLite stores a REAL for it, but reads an INTEGER from a record
-/// that lacks the column.
-pub fn has_two_values(default: &Expr) -> bool {
+/// Returns the value of a column of a [folded](fold) table in a record that lacks it.
+pub fn of_column(column: &Column) -> Value {
+    let value = column.default.as_deref().and_then(value);
+    converted(value.unwrap_or(Value::Null), column.affinity())
+}
+
+/// Applies an affinity as the engine does to a default.
+fn converted(value: Value, affinity: Affinity) -> Value {
+    let converted = affinity.convert(&value).and_then(|it| {
+        it.either(
+            |it| match it {
+                ValueRef::Numeric(number) => Some(Value::Numeric(number)),
+                _ => None,
+            },
+            Some,
+        )
+    });
+    converted.unwrap_or(value)
+}
+
+/// Returns the integer to which a numeric affinity converts a REAL.
+fn whole(value: &Value) -> Option<i64> {
+    let Value::Numeric(Numeric::Float(real)) = *value else {
+        return None;
+    };
+    let real = f64::from(real);
+    (real.fract() == 0.0 && real.abs() < 2_f64.powi(63))
+        .then(|| value.exec_cast("INTEGER").ok()?.as_int())?
+}
+
+/// Whether SQLite reads another value from a record that lacks a column of this affinity than it stores in a new row.
+/// Negation gives it an INTEGER for `'3.0'`, and it keeps the digits of an integer that is too large.
+pub fn has_two_values(default: &Expr, affinity: Affinity) -> bool {
     match unwrapped(default) {
-        Expr::Unary(UnaryOperator::Negative, operand)
-            if matches!(value(operand), Some(Value::Text(_) | Value::Blob(_))) =>
-        {
-            matches!(value(default), Some(Value::Numeric(Numeric::Float(real))) if f64::from(real).fract() == 0.0)
+        _ if affinity.is_numeric() => false,
+        Expr::Literal(Literal::Numeric(digits)) => {
+            affinity == Affinity::Text
+                && digits.bytes().all(|it| it.is_ascii_digit())
+                && digits.parse::<i64>().is_err()
         }
-        Expr::Unary(_, operand) | Expr::Cast { expr: operand, .. } => has_two_values(operand),
+        Expr::Unary(UnaryOperator::Negative, _)
+            if value(default).and_then(|it| it.as_int()).is_some() =>
+        {
+            false
+        }
+        Expr::Unary(UnaryOperator::Negative, operand)
+            if matches!(value(operand), Some(Value::Text(_) | Value::Blob(_)))
+                || affinity == Affinity::Text
+                    && !matches!(unwrapped(operand), Expr::Literal(_)) =>
+        {
+            value(default).as_ref().and_then(whole).is_some()
+        }
+        Expr::Unary(_, operand) | Expr::Cast { expr: operand, .. } => {
+            has_two_values(operand, affinity)
+        }
+        _ => false,
+    }
+}
+
+/// Returns the text of a table in which each default that is a quoted `true` or `false` is a string.
+pub fn with_quoted_words(sql: &str) -> Cow<'_, str> {
+    let has_quoted = |word: &str| {
+        let mut windows = sql.as_bytes().windows(word.len() + 1);
+        windows.any(|it| matches!(it, [b'"' | b'`' | b'[', rest @ ..] if rest.eq_ignore_ascii_case(word.as_bytes())))
+    };
+    let Some(table) = (has_quoted("true") || has_quoted("false"))
+        .then(|| TableText::of(sql))
+        .flatten()
+    else {
+        return Cow::Borrowed(sql);
+    };
+    let mut edits = Edits::default();
+    for column in &table.columns {
+        for (keyword, word) in column.outer().zip(column.outer().skip(1)) {
+            let name = word.value();
+            let is_constant =
+                name.eq_ignore_ascii_case("true") || name.eq_ignore_ascii_case("false");
+            if keyword.is("default") && is_constant && word.text.starts_with(['"', '`', '[']) {
+                edits.replace(word.start..word.end(), format!("(('{name}'))"));
+            }
+        }
+    }
+    Cow::Owned(edits.apply(sql))
+}
+
+/// Returns the value of a column in a record that lacks it, if an index may hold another one: releases up to 0.3 and
+/// SQLite 3.40 read some defaults differently. Such a default is [`marked`].
+pub fn corrected(column: &Column) -> Option<Value> {
+    let is_marked = matches!(column.default.as_deref()?, Expr::Parenthesized(list) if list.iter().all(|it| matches!(**it, Expr::Parenthesized(_))));
+    is_marked.then(|| of_column(column))
+}
+
+fn marked(default: Expr) -> Expr {
+    Expr::Parenthesized(vec![Box::new(Expr::Parenthesized(vec![Box::new(default)]))])
+}
+
+/// Whether SQLite 3.40 reads another value from a record that lacks the column: the spelling of a number for TEXT, and
+/// an INTEGER for a whole REAL without an affinity.
+fn depends_on_version(default: &Expr, affinity: Affinity) -> bool {
+    match (unwrapped(default), affinity) {
+        (Expr::Unary(_, operand), _) => depends_on_version(operand, affinity),
+        (Expr::Literal(Literal::True | Literal::False), Affinity::Text) => true,
+        (Expr::Literal(Literal::Numeric(digits)), Affinity::Text) => {
+            number(digits).is_some_and(|it| converted(it, affinity).to_string() != *digits)
+        }
+        (Expr::Literal(Literal::Numeric(digits)), Affinity::Blob) => {
+            number(digits).as_ref().and_then(whole).is_some()
+        }
         _ => false,
     }
 }
@@ -117,6 +220,13 @@ fn misread_string(default: &Expr) -> Option<Expr> {
     })
 }
 
+/// Returns the integer that a column stores for a default, if the engine would read a REAL.
+fn misread_integer(default: &Expr, affinity: Affinity) -> Option<i64> {
+    let value =
+        value(default).filter(|_| matches!(affinity, Affinity::Integer | Affinity::Numeric))?;
+    whole(&converted(value, affinity))
+}
+
 /// Replaces the other constant defaults of a table with their values.
 pub fn fold(stmt: &mut Stmt) {
     let Stmt::CreateTable {
@@ -131,18 +241,25 @@ pub fn fold(stmt: &mut Stmt) {
     let constraints = columns.iter_mut().flat_map(|column| {
         let declared = column.col_type.as_ref().map_or("", |it| it.name.as_str());
         let is_any = options.contains_strict() && declared.eq_ignore_ascii_case("any");
-        let is_numeric = !is_any && Affinity::affinity(declared).is_numeric();
-        column
-            .constraints
-            .iter_mut()
-            .map(move |it| (it, is_numeric))
+        let affinity = if is_any {
+            Affinity::Blob
+        } else {
+            Affinity::affinity(declared)
+        };
+        column.constraints.iter_mut().map(move |it| (it, affinity))
     });
-    for (own, is_numeric) in constraints {
+    for (own, affinity) in constraints {
         let ColumnConstraint::Default(default) = &mut own.constraint else {
             continue;
         };
-        if is_numeric && let Some(exact) = misread_string(default) {
+        if affinity.is_numeric()
+            && let Some(exact) = misread_string(default)
+        {
             **default = exact;
+        } else if let Some(integer) = misread_integer(default, affinity) {
+            **default = marked(Expr::Literal(Literal::Numeric(integer.to_string())));
+        } else if is_plain(default) && depends_on_version(default, affinity) {
+            **default = marked(std::mem::take(&mut **default));
         } else if !is_plain(default)
             && let Some(value) = value(default)
         {

@@ -9,6 +9,7 @@ use ferrolite_pager::validate::{self, SchemaEntry};
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::ddl;
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_schema::constant_defaults;
 use ferrolite_sql_schema::create_table_text;
 use ferrolite_sql_syntax::parser::{bracket_identifiers, definition};
 use ferrolite_sql_text::collations::{self, Replacement};
@@ -117,7 +118,8 @@ impl Definitions {
 /// Returns the engine's description of a table.
 fn describe(sql: &str, root: i64) -> Option<BTreeTable> {
     let kept = is_safe_to_parse(sql).then(|| dialect::kept_table(sql, None))?;
-    dialect::rewritten_table(definition(&kept.ok()?)?, root).ok()
+    let stmt = definition(&constant_defaults::with_quoted_words(&kept.ok()?))?;
+    dialect::rewritten_table(stmt, root).ok()
 }
 
 /// Returns a definition with its double-quoted strings in single quotes, or `None` if it has none.

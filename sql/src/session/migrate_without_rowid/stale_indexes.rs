@@ -1,19 +1,20 @@
 //! Migration of index entries that an earlier release has computed differently.
 //!
-//! Such an entry hides its row from searches. There are three causes:
+//! Such an entry hides its row from searches. There are four causes:
 //!
 //! | Cause | Tables that are checked |
 //! |---|---|
 //! | A record that predates ADD COLUMN took a [misread](exact_numbers) default | All that have such a default |
+//! | Such a record took [another value](constant_defaults::corrected) for a default, also in SQLite | Those with an index that depends on the difference |
 //! | `\|\|` of two blobs was a blob | Those with a blob in an operand |
 //! | A string with an [extreme exponent](ferrolite_sql_functions::last_edits::exact_reals) was misread | Those of a small database. Such keys are common, and a scan would delay each failover |
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::Error;
-use ferrolite_sql_schema::exact_numbers;
+use ferrolite_sql_schema::{constant_defaults, exact_numbers};
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Column, Index};
-use limbo_core::{WalkControl, walk_expr_mut};
+use limbo_core::{Value, WalkControl, walk_expr_mut};
 use turso_parser::ast::{Expr, Literal, Operator, UnaryOperator};
 
 use super::super::Session;
@@ -21,6 +22,9 @@ use super::run;
 
 /// A database of at most this many pages is checked in a few hundredths of a second.
 const SMALL_PAGES: u32 = 1_024;
+
+/// So are this many entries of an index. Of those with the same key, the oldest rows come first.
+const SAMPLED_ENTRIES: u32 = 20_000;
 
 /// Returns the names of the tables that have such entries. It reads only those whose definitions make that possible.
 pub(super) fn tables(session: &Session) -> Vec<String> {
@@ -36,6 +40,7 @@ pub(super) fn tables(session: &Session) -> Vec<String> {
         table.is_some_and(|table| {
             let keys = Computation::of(index, &table);
             has_misread_default(index, &table)
+                || keys.reads_corrected_default(index, &table)
                 || keys.converts && *is_small
                 || keys.joins && has_rows(&keys.query_for_blobs(&table))
         })
@@ -48,7 +53,29 @@ pub(super) fn tables(session: &Session) -> Vec<String> {
         // A table that cannot be read fails the statements that use it, not the whole database.
         run(session, &check).is_ok_and(|rows| rows.iter().any(|(it, _)| it.contains("index")))
     });
+    // `integrity_check` takes a REAL for the same INTEGER.
+    for index in schema.indexes(MAIN) {
+        let table = schema.get_btree_table(MAIN, &index.table_name);
+        if table.is_some_and(|it| queries_for_reals(index, &it).any(|it| has_rows(&it)))
+            && !names.contains(&index.table_name)
+        {
+            names.push(index.table_name.clone());
+        }
+    }
     names
+}
+
+/// Returns queries that have a row if a plain key holds a default as a REAL, where its column has an INTEGER.
+fn queries_for_reals(index: &Index, table: &BTreeTable) -> impl Iterator<Item = String> {
+    index.columns.iter().enumerate().filter_map(|(nth, key)| {
+        let default = constant_defaults::corrected(table.columns().get(key.pos_in_table)?)?.as_int()?;
+        let [table, index, key] = [&table.name, &index.name, &key.name].map(|it| literal::identifier(it));
+        let seek = if nth == 0 { format!("WHERE {key} = {default}") } else { String::new() };
+        Some(format!(
+            "SELECT 1 FROM (SELECT {key} FROM main.{table} INDEXED BY {index} {seek} LIMIT {SAMPLED_ENTRIES}) \
+             WHERE {key} = {default} AND typeof({key}) = 'real' LIMIT 1"
+        ))
+    })
 }
 
 /// What the keys and the condition of an index do, including the generated columns that they read.
@@ -112,6 +139,17 @@ impl Computation {
             }
             Ok(WalkControl::Continue)
         });
+    }
+
+    /// A REAL and the same INTEGER are equal in a plain key and in a comparison.
+    fn reads_corrected_default(&self, index: &Index, table: &BTreeTable) -> bool {
+        let computes = self.converts || index.columns.iter().any(|it| it.expr.is_some());
+        let columns = self
+            .columns
+            .iter()
+            .filter_map(|it| table.columns().get(*it));
+        let mut values = columns.filter_map(constant_defaults::corrected);
+        values.any(|value| computes || matches!(value, Value::Text(_)))
     }
 
     /// Returns a query that has a row if one of the columns holds a blob.

@@ -39,6 +39,8 @@ pub struct ProgramFeatures {
     pub sorter: bool,
     /// An access to the stand-in of a virtual table.
     pub stand_in: bool,
+    /// A write to a STRICT table.
+    pub type_checks: bool,
 }
 
 impl ProgramFeatures {
@@ -58,6 +60,7 @@ impl ProgramFeatures {
         subroutines: true,
         sorter: true,
         stand_in: true,
+        type_checks: true,
     };
 
     pub fn of(program: &PreparedProgram) -> Self {
@@ -78,6 +81,7 @@ impl ProgramFeatures {
                 Insn::HashDistinct { .. } => found.distinct = true,
                 Insn::BeginSubrtn { .. } | Insn::InitCoroutine { .. } => found.subroutines = true,
                 Insn::SorterOpen { .. } => found.sorter = true,
+                Insn::TypeCheck { .. } => found.type_checks = true,
                 other => found.stand_in |= opens_stand_in(other),
             }
         }

@@ -70,3 +70,44 @@ fn a_nested_date_function_of_a_key_may_not_read_the_clock() {
         PRAGMA integrity_check => ok",
     );
 }
+
+/// A column without an affinity, or a constant, has the value that a release read for the default.
+#[test]
+fn entries_of_a_default_that_was_not_converted_are_rebuilt() {
+    for (old, new, key, condition) in [
+        ("BLOB DEFAULT 5.0", "INT DEFAULT 5.0", "b / 2", "b / 2 = 2"),
+        (
+            "BLOB DEFAULT 5.0",
+            "INT DEFAULT 5.0",
+            "b",
+            "b = 5 AND b / 2 = 2",
+        ),
+        (
+            "BLOB DEFAULT 5.0",
+            "INT DEFAULT 5.0",
+            "a, b",
+            "a > 0 AND b / 2 = 2",
+        ),
+        ("TEXT DEFAULT '5.00'", "TEXT DEFAULT 5.00", "b", "b = '5.0'"),
+        ("DEFAULT    false", "DEFAULT \"false\"", "b", "b = 'false'"),
+    ] {
+        let (directory, database, mut session) = open();
+        for sql in [
+            "CREATE TABLE t(a)",
+            "INSERT INTO t VALUES (1), (2)",
+            &format!("ALTER TABLE t ADD COLUMN b {old}"),
+            &format!("CREATE INDEX i ON t({key})"),
+        ] {
+            run(&mut session, sql).unwrap();
+        }
+        drop(session);
+        replace_text(&directory, &database, old, new);
+        let database = opened(&directory);
+        let count = format!("SELECT count(*) FROM t INDEXED BY i WHERE {condition}");
+        let count = || run(&mut database.connect().unwrap(), &count).unwrap();
+        assert_eq!(count(), "0", "{condition}");
+        assert_eq!(database.migrate().unwrap().unwrap().1.len(), 1);
+        assert!(database.migrate().unwrap().is_none());
+        assert_eq!(count(), "2", "{condition}");
+    }
+}

@@ -34,17 +34,17 @@ pub(super) fn add(editor: &Editor<'_>, column: &ColumnDefinition, text: &str) ->
     if let Some(reason) = needs_empty_table(editor, column, added) {
         return refuse(reason);
     }
-    let has_default = |test: fn(&Expr) -> bool| {
+    let has_default = |test: &dyn Fn(&Expr) -> bool| {
         let mut all = column.constraints.iter();
         all.any(|own| matches!(&own.constraint, ColumnConstraint::Default(value) if test(value)))
     };
-    if has_default(constant_defaults::has_two_values) && !added.affinity().is_numeric() {
+    if has_default(&|value| constant_defaults::has_two_values(value, added.affinity())) {
         return refuse(
-            "a default that negates a string is not supported for existing rows; write it as a number",
+            "this default is not supported for existing rows, which would get another value than new rows; write the exact number or string",
         );
     }
     // Nodes of earlier releases would read a wrong value from a record that lacks the column.
-    match has_default(|value| !constant_defaults::is_plain(value)) {
+    match has_default(&|value| !constant_defaults::is_plain(value)) {
         true => table_rows::rewrite(editor, &text)?,
         false => editor.store_table(&text)?,
     }
