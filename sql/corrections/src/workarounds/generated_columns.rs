@@ -9,6 +9,7 @@ pub mod not_null;
 pub(crate) mod old_parent_key;
 pub mod reindex;
 pub(crate) mod unassigned_rowid;
+pub(crate) mod unread_columns;
 pub(crate) mod upsert_affinity;
 
 use std::sync::Arc;
