@@ -3,15 +3,18 @@
 A difference is one of:
 
     silent       the engine reports no error but has another result, or it has other tables after an error
-    refused      only the engine reports an error
+    refused      only the engine reports an error, or rejects the statement
     other error  both report an error, of different kinds, and have the same tables
 
-It is excused only if SQLite itself gives exactly the engine's result in one of the `VARIANTS`.
+It is excused, and counted, only if the older SQLite gives exactly the engine's result, if SQLite's own result changes when it scans in
+reverse order, or if a failed statement has used up rowids of AUTOINCREMENT.
 """
 
 import argparse
+import ast
 import contextlib
 import dataclasses
+import itertools
 import json
 import os
 import re
@@ -23,7 +26,7 @@ from typing import Any
 import apsw
 import causes
 import minimize
-from write_statements import Writes
+from write_statements import SEQUENCES, Writes
 
 Statement = dict[str, Any]
 Rows = list[str]
@@ -31,6 +34,8 @@ Rows = list[str]
 COUNTERS = "SELECT changes(), last_insert_rowid()"
 # The database file is checked after at least that many statements, and after the last.
 EXPORT_INTERVAL = 20
+# SQLite runs the actions of foreign keys in an order that follows from that of the tables in its schema.
+REVERSE_TABLES = ("PRAGMA writable_schema = ON", "UPDATE sqlite_schema SET rowid = -rowid WHERE type = 'table'", "PRAGMA writable_schema = RESET")
 
 
 def formatted(rows: list[Any]) -> Rows:
@@ -53,7 +58,6 @@ class Sqlite:
     """An empty database of apsw's SQLite or Python's, or a file."""
 
     def __init__(self, is_older: bool = False, path: str = ":memory:") -> None:
-        self.is_older = is_older
         self.connection: Any = sqlite3.connect(path, isolation_level=None) if is_older else apsw.Connection(path)
         self.execute("PRAGMA foreign_keys = ON")
 
@@ -114,9 +118,16 @@ def error_kind(message: str) -> str:
     return re.sub(r"(constraint failed|cannot store).*", r"\1", message)
 
 
+def is_rejection(error: str | None) -> bool:
+    """Whether an error is about the statement, and not about the data."""
+    return error is not None and not re.match(r"(\w+ ){1,2}constraint failed|cannot store|datatype mismatch|raised", error)
+
+
 def other_rows(wanted: Rows | None, given: Rows | None) -> str:
     missing, extra = ([row for row in one or [] if row not in (other or [])] for one, other in ((wanted, given), (given, wanted)))
-    return f"other rows: missing {' '.join(missing[:3])}, extra {' '.join(extra[:3])}" if given is not None else "other rows: unreadable"
+    if wanted is None or given is None:
+        return "no rows, because one side cannot read them,"
+    return f"other rows: missing {' '.join(missing[:3])}, extra {' '.join(extra[:3])}"
 
 
 def compare(wanted: Outcome, given: Outcome) -> str | None:
@@ -126,13 +137,14 @@ def compare(wanted: Outcome, given: Outcome) -> str | None:
         return f"refused: {given.error}"
     if wanted.error and not given.error:
         return f"silent, accepted, where SQLite says: {error_kind(wanted.error)}"
-    is_same_error = error_kind(wanted.error or "") == error_kind(given.error or "")
+    if is_rejection(given.error) and not is_rejection(wanted.error):
+        return f"refused: {given.error}"
     for query, rows in wanted.tables.items():
         if rows != given.tables[query]:
-            prefix = "silent, a table has" if is_same_error else f"other error: {error_kind(given.error or '')}, which leaves"
-            return f"{prefix} {other_rows(rows, given.tables[query])} in {query}"
+            return f"silent, a table has {other_rows(rows, given.tables[query])} in {query}"
     if wanted.error:
-        return None if is_same_error else f"other error: {error_kind(given.error or '')} in place of {error_kind(wanted.error)}"
+        kinds = error_kind(given.error or ""), error_kind(wanted.error)
+        return None if kinds[0] == kinds[1] else "other error: {} in place of {}".format(*kinds)
     if wanted.rows != given.rows:
         return f"silent, RETURNING has {other_rows(wanted.rows, given.rows)}"
     if wanted.changes not in (None, given.changes):
@@ -158,19 +170,13 @@ def compare_file(database: Sqlite, statement: Statement, tables: dict[str, Rows 
 def difference(database: Sqlite, statement: Statement) -> str | None:
     wanted = database.run(statement)
     found = compare(wanted, statement["outcome"])
-    return found or (compare_file(database, statement, wanted.tables) if "export" in statement else None)
+    return found or (compare_file(database, statement, wanted.tables) if "export" in statement and not database.connection.in_transaction else None)
 
 
-# Whether SQLite is the older one, and whether it scans in reverse order.
-VARIANTS = {
-    (False, False): "as in apsw's SQLite",
-    (True, False): "as in Python's SQLite",
-    (False, True): "as with reversed scans",
-    (True, True): "as with reversed scans",
-}
+EXCUSES = ("as in the older SQLite", "as with reversed scans", "with another result in reversed scans", "with a gap in AUTOINCREMENT after an error", "as with the tables created in reverse order")
 
 
-def replayed(history: list[Statement], is_older: bool) -> Sqlite:
+def replayed(history: list[Statement], is_older: bool = False) -> Sqlite:
     database = Sqlite(is_older)
     for statement in history:
         database.write(statement)
@@ -182,13 +188,32 @@ def has_tables(database: Sqlite, statement: Statement) -> bool:
     return all(database.read(query) == rows for query, rows in statement["outcome"].tables.items())
 
 
-def excuse(history: list[Statement], statement: Statement) -> tuple[str, Sqlite, Statement] | None:
-    """The variant that has the engine's tables before the statement and its outcome after it."""
-    for (is_older, is_reversed), name in VARIANTS.items():
-        database, varied = replayed(history, is_older), statement | {"is_reversed": is_reversed}
-        if all(has_tables(database, last) for last in history[-1:]) and not difference(database, varied):
-            return name, database, varied
-    return None
+def skips_rowids(wanted: Outcome, given: Outcome) -> bool:
+    """Whether the only difference is that counters of AUTOINCREMENT are higher. SQLite's manual allows that after a failed INSERT."""
+    lower, higher = (dict(map(ast.literal_eval, it.tables.get(SEQUENCES) or [])) for it in (wanted, given))
+    rest = dataclasses.replace(given, tables=given.tables | {SEQUENCES: wanted.tables.get(SEQUENCES)})
+    return lower != higher and all(higher.get(table, 0) >= counter for table, counter in lower.items()) and not compare(wanted, rest)
+
+
+def excuse(history: list[Statement], statement: Statement) -> str | None:
+    older = replayed(history, is_older=True)
+    if all(has_tables(older, last) for last in history[-1:]) and not difference(older, statement):
+        return EXCUSES[0]
+    reordered = replayed(history)
+    for sql in REVERSE_TABLES:
+        reordered.execute(sql)
+    if not compare(reordered.run(statement), statement["outcome"]):
+        return EXCUSES[4]
+    forward, backward = (replayed(history).run(statement | {"is_reversed": it}) for it in (False, True))
+    if forward.error and skips_rowids(forward, statement["outcome"]):
+        return EXCUSES[3]
+    if forward == backward or (statement["outcome"].error or "").startswith("panic"):
+        return None
+    if not compare(backward, statement["outcome"]):
+        return EXCUSES[1]
+    # The order does not explain an error that SQLite has in neither.
+    errors = {error_kind(it.error or "") for it in (forward, backward)}
+    return EXCUSES[2] if error_kind(statement["outcome"].error or "") in errors else None
 
 
 def follow(statements: list[Statement], report: causes.Report) -> Iterator[tuple[list[Statement], str]]:
@@ -201,19 +226,21 @@ def follow(statements: list[Statement], report: causes.Report) -> Iterator[tuple
         counts["files"] += "export" in statement
         if not (found := difference(database, statement)):
             counts["failed on both"] += statement["outcome"].error is not None
-        elif excused := excuse(history, statement):
-            name, database, statement = excused
-            counts[name] += 1
-        else:
-            counts[re.split("[,:]", found)[0]] += 1
-            yield [*history, statement], found
-            if not found.startswith("silent"):
-                database = replayed(history, database.is_older)
-            if found.startswith("silent") or not has_tables(database, statement):
-                counts["not compared"] += len(statements) - position
-                return
+            history.append(statement)
             continue
-        history.append(statement)
+        excused = excuse(history, statement)
+        counts[excused or re.split("[,:]", found)[0]] += 1
+        if not excused:
+            yield [*history, statement], found
+        # SQLite follows the engine by running the statement, by running it in reverse order, or by omitting it.
+        choices = [[statement], [statement | {"is_reversed": True}], []] if excused else [] if found.startswith("silent") else [[], [statement]]
+        for added in choices if statement["kind"] == "Write" else []:
+            if has_tables(database := replayed(history + added), statement) and database.connection.in_transaction != statement["is_committed"]:
+                history += added
+                break
+        else:
+            counts["not compared"] += len(statements) - position
+            return
 
 
 def answered(options: argparse.Namespace, seeds: range, directory: str) -> Iterator[list[Statement]]:
@@ -257,12 +284,26 @@ class Minimizer(minimize.Minimizer):
     )
 
     def edits(self, sql: str) -> list[tuple[int, int, str]]:
+        if sql.startswith(("INSERT", "REPLACE", "UPDATE", "DELETE")) and sql != self.script[-1]["sql"]:
+            return []
         clauses = [(start, end, "") for start, end, text in super().edits(sql) if not text and self.BOUNDARY.match(sql, start) and self.BOUNDARY.match(sql, end)]
+        # Two keys must not merge into one with two actions.
+        clauses = [edit for edit in clauses if "REFERENCES" not in sql[edit[0] : edit[1]] or not sql.startswith(" ON ", edit[1])]
         resolutions = [(*match.span(), "") for match in re.finditer(r" OR [A-Z]{4,}\b|(?<=BEGIN) [^;]*;", sql)]
         return clauses + resolutions
 
     def is_determined(self, script: list[Statement]) -> bool:
-        return True
+        """Whether SQLite compiles all statements. That spares the engine most attempts."""
+        with contextlib.closing(Sqlite()) as database:
+            errors = (database.write(statement)[0] or "" for statement in script)
+            return not any(re.search("no such|no column|syntax|values|mismatch -|does not match", error) for error in errors)
+
+
+def effective(history: list[Statement]) -> list[Statement]:
+    """The statements without the earlier writes that changed no table."""
+    pairs = itertools.pairwise(history[:-1])
+    idle = [later for earlier, later in pairs if later["kind"] == "Write" and (later["outcome"].tables, later["is_committed"]) == (earlier["outcome"].tables, earlier["is_committed"])]
+    return [statement for statement in history if not any(statement is it for it in idle)]
 
 
 def print_minimized(options: argparse.Namespace) -> None:
@@ -273,7 +314,7 @@ def print_minimized(options: argparse.Namespace) -> None:
             for history, found in follow(statements, causes.Report()):
                 if causes.symptom(found) not in symptoms and found.startswith(options.only):
                     symptoms.add(causes.symptom(found))
-                    script, shortest = Minimizer(engine, Sqlite, difference).run(history, found)
+                    script, shortest = Minimizer(engine, Sqlite, difference).run(effective(history), found)
                     print(f"-- @ writes seed {seed}: {shortest}\n{script}", flush=True)
 
 
@@ -282,7 +323,7 @@ def summarize(options: argparse.Namespace, report: causes.Report) -> int:
     counts = report.counts
     print(f"{counts['statements']} statements, {counts['writes']} of them INSERT, UPDATE or DELETE; {counts['files']} files")
     print(f"{counts['failed on both']} fail on both sides; {counts['not compared']} more follow a difference and were not compared")
-    print("excused: " + ", ".join(f"{counts[name]} {name}" for name in dict.fromkeys(VARIANTS.values())))
+    print("excused: " + ", ".join(f"{counts[name]} {name}" for name in EXCUSES))
     print(f"{counts['silent']} silent differences, {counts['refused']} refused, {counts['other error']} with another error")
     loud = counts["refused"] + counts["other error"]
     failed = counts["silent"] + (loud if loud > options.refusals else 0)

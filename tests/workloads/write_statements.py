@@ -16,6 +16,8 @@ RUNAWAY = 20_000
 MOST_ROWS = 14
 # The most commands of triggers that write to a table other than the log. The time to compile a write grows exponentially with them.
 MOST_NESTED_WRITES = 4
+# A counter of 0 means the same as none. SQLite adds it as soon as it runs a statement with a trigger that could insert.
+SEQUENCES = "SELECT * FROM sqlite_sequence WHERE seq <> 0"
 
 
 class Writes(Schemas):
@@ -40,7 +42,7 @@ class Writes(Schemas):
 
     def emit(self, sql: str, kind: str = "Write") -> bool:
         """Adds a statement, unless it is discarded. Returns whether SQLite has run it without an error."""
-        was_open, error = self.model.in_transaction, None
+        before, error = (self.model.in_transaction, self.model.serialize("main")), None
         self.model.set_progress_handler(lambda: True, RUNAWAY)
         try:
             self.model.execute(sql, can_cache=False).fetchall()
@@ -48,9 +50,10 @@ class Writes(Schemas):
             error = raised
         self.model.set_progress_handler(None)
         self.has_ended |= isinstance(error, apsw.InterruptError) or "too many levels" in str(error)
-        has_closed = was_open and not self.model.in_transaction
+        has_closed = before[0] and not self.model.in_transaction
         is_violation = isinstance(error, apsw.ConstraintError | apsw.MismatchError)
-        if self.has_ended or error and not has_closed and not (is_violation and (kind != "Write" or "FAIL" in sql or self.chance(0.3))):
+        is_idle = error and before == (self.model.in_transaction, self.model.serialize("main"))
+        if self.has_ended or is_idle and not (is_violation and (kind != "Write" or "FAIL" in sql or self.chance(0.3))):
             return False
         if kind != "Write" or has_closed:
             self.read_schema()
@@ -61,7 +64,7 @@ class Writes(Schemas):
 
     def read_schema(self) -> None:
         listed = self.ask("SELECT name, wr FROM pragma_table_list WHERE schema = 'main' AND type = 'table' AND name <> 'sqlite_schema' ORDER BY 1")
-        self.queries = [f'SELECT {"" if is_keyed or name == "sqlite_sequence" else "_rowid_, "}* FROM "{name}"' for name, is_keyed in listed]
+        self.queries = [SEQUENCES if name == "sqlite_sequence" else f'SELECT {"" if is_keyed else "_rowid_, "}* FROM "{name}"' for name, is_keyed in listed]
         for table in self.tables:
             # ROLLBACK and DROP TABLE take added columns away.
             if count := len(self.ask(f'PRAGMA table_xinfo("{table.name}")')):
@@ -175,7 +178,8 @@ class Writes(Schemas):
         if not self.chance(0.3, "returning"):
             return ""
         scope = self.scope(table, self.spell(table.name) if self.chance(0.5) else "")
-        return " RETURNING " + ("*" if self.chance(0.4) else ", ".join(self.value(scope) for _ in range(2)))
+        # Without `quote()`, SQLite returns a whole REAL that has passed through a function as an INTEGER.
+        return " RETURNING " + ("*" if self.chance(0.4) else f"{self.pick(scope)}, quote({self.value(scope)})")
 
     def trigger(self, table: Table, event: str) -> str:
         name = self.new_name("g")

@@ -12,7 +12,7 @@
 //! A session with a [`Trace`] rewrites the triggers for itself. The trace does not apply to tables and indexes, whose
 //! expressions must agree with the stored rows and index entries.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use ferrolite_sql_corrections::compat::double_quoted_strings::DoubleQuotedStrings;
@@ -22,7 +22,7 @@ use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_runtime::virtual_tables::{self, stand_in};
 use ferrolite_sql_schema::foreign_keys::{defer_pragma, parent_affinity};
-use ferrolite_sql_schema::table_syntax;
+use ferrolite_sql_schema::{constant_defaults, table_syntax};
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::triggers;
 use ferrolite_sql_syntax::ast::visit::{self, Result};
@@ -36,7 +36,7 @@ use super::{stages, trigger_bodies};
 
 /// Parses the text of a table. Its expressions can refer only to the table itself.
 pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
-    match SqliteDialect.parse_table_sql_ast(sql) {
+    match SqliteDialect.parse_table_sql_ast(&constant_defaults::with_quoted_words(sql)) {
         Ok(stmt) => rewritten_table(stmt, root_page),
         Err(_) => SqliteDialect.parse_table_sql(sql, root_page),
     }
@@ -44,12 +44,16 @@ pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
 
 /// Builds the table that a CREATE TABLE defines, with rewritten expressions.
 pub fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
-    ferrolite_sql_schema::constant_defaults::fold(&mut stmt);
+    constant_defaults::fold(&mut stmt);
     stages::for_schema(&mut stmt, &Scope::of(&EMPTY_SCHEMA), None)?;
     match &stmt {
         Stmt::CreateTable { tbl_name, body, .. } => {
             let mut table = BTreeTable::from_create_table_ast(tbl_name, body, root_page, false)?;
             ferrolite_sql_schema::duplicate_keys::merge_clauses(&mut table, body);
+            if table.get_rowid_alias_column().is_none() {
+                // The engine would apply the clause of any primary key to the rowid too.
+                table.rowid_alias_conflict_clause = None;
+            }
             Ok(table)
         }
         _ => SqliteDialect.parse_table_sql(&stmt.to_string(), root_page),
@@ -181,9 +185,10 @@ fn exchange(
     let schema = connection.current_schema();
     let mut triggers = rewritten_triggers(&schema, affected, trace);
     let indexes = rewritten_indexes(&schema, affected);
+    let misordered = misordered_tables(&schema);
     // With a second reference, the change would copy the schema.
     drop(schema);
-    if triggers.is_empty() && indexes.is_empty() {
+    if triggers.is_empty() && indexes.is_empty() && misordered.is_empty() {
         return Ok(false);
     }
     connection.with_schema_mut(|schema| {
@@ -198,8 +203,37 @@ fn exchange(
                 *kept = Arc::new(index);
             }
         }
+        for table in misordered {
+            let mut sorted: Vec<_> = schema.get_indices(MAIN, &table).cloned().collect();
+            sorted.sort_by_key(|index| is_of_constraint(index));
+            for (kept, index) in schema.indices_of_table_mut(MAIN, &table).zip(sorted) {
+                *kept = index;
+            }
+        }
     })?;
     Ok(true)
+}
+
+/// Returns the tables whose constraints would be checked before a unique index. SQLite checks the newest key first, and
+/// so does the engine until it loads the schema again. The order decides which conflict a statement meets.
+fn misordered_tables(schema: &Schema) -> BTreeSet<String> {
+    let created = schema
+        .indexes(MAIN)
+        .filter(|it| it.unique && !is_of_constraint(it));
+    let is_late = |index: &&Arc<Index>| {
+        let mut earlier = schema
+            .get_indices(MAIN, &index.table_name)
+            .take_while(|it| it.name != index.name);
+        earlier.any(|it| is_of_constraint(it))
+    };
+    created
+        .filter(is_late)
+        .map(|it| it.table_name.clone())
+        .collect()
+}
+
+fn is_of_constraint(index: &Index) -> bool {
+    index.name.starts_with("sqlite_autoindex_")
 }
 
 /// Returns the triggers that need rewriting, with the names under which the engine keeps them.

@@ -288,8 +288,12 @@ pub fn convert(
     Ok(converted)
 }
 
-/// Returns a value with an integer converted to REAL. In an INSERT, SQLite applies no other affinity.
-fn as_real(value: Expr) -> Expr {
+/// Returns the value that a column of the stand-in table has in the view. In an INSERT, SQLite converts an integer to REAL,
+/// and applies no other affinity.
+pub(super) fn converted(value: Expr, event: Event, column: Option<&ViewColumn>) -> Expr {
+    if event != Event::Insert || column.and_then(|it| it.affinity) != Some(Affinity::Real) {
+        return value;
+    }
     let integer = Expr::Literal(Literal::String("'integer'".to_owned()));
     let real = Expr::binary(value.clone(), Operator::Add, build::number("0.0"));
     Expr::Case {
@@ -315,11 +319,7 @@ fn map_row(expr: &mut Expr, scope: &Scope<'_>, event: Event, columns: &[ViewColu
             && let Some(nth) = found.column
         {
             let value = build::qualified("new", &format!("{short}{nth}"));
-            let affinity = columns.get(nth).and_then(|it| it.affinity);
-            *expr = match (event, affinity) {
-                (Event::Insert, Some(Affinity::Real)) => as_real(value),
-                _ => value,
-            };
+            *expr = converted(value, event, columns.get(nth));
             return Descend::No;
         }
     } else if is_rowid(column.as_str()) {

@@ -349,6 +349,7 @@ impl Parameterize<'_> {
 
 impl Visitor for Parameterize<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        affinity::mark_merged(expr);
         let source = is_column(expr).then(|| scope.column(expr)).flatten();
         let source = source.map(|column| column.source);
         let mut rows = self.around.sources.iter();

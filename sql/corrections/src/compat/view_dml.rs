@@ -189,7 +189,12 @@ impl Target {
             {
                 *alias = Some(As::As(Name::exact(found.name().to_owned())));
             }
+            let whole = scope
+                .column(expr)
+                .and_then(|it| self.columns.get(it.column?));
             map_returning(expr, &scope, table, row)?;
+            // SQLite converts no column that is only a part of the expression.
+            **expr = instead_of_triggers::converted(std::mem::take(expr), event, whole);
         }
         Ok(())
     }

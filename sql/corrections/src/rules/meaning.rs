@@ -18,7 +18,7 @@ use crate::compat::{
     short_circuit, upsert_subquery,
 };
 use crate::workarounds::conflicts::upsert_resolution::{self, Allowed};
-use crate::workarounds::conflicts::{replaced_parent, upsert_target};
+use crate::workarounds::conflicts::{inserted_rowid, replaced_parent, upsert_target};
 use crate::workarounds::queries::{exists_missing_function, rowid_scope};
 use crate::workarounds::{
     case_affinity, changed_table, partial_index_rowid, replace_index_entry, rowid_auto_index,
@@ -71,10 +71,10 @@ pub(super) const EXPRESSIONS: &[Rule<Rewrite<'static>>] = &[
         },
     },
     Rule {
-        name: "trigger_rowid_affinity",
+        name: "row_affinity",
         kind: Workaround,
-        applies: |it| !it.scope.sources.is_empty(),
-        apply: |it| triggers::rowid_affinity::rewrite(it.stmt, it.scope),
+        applies: |it| !it.scope.sources.is_empty() || upsert_subquery::may_apply(it.stmt),
+        apply: |it| triggers::row_affinity::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "case_affinity",
@@ -187,6 +187,13 @@ pub(super) const MEANING: &[Rule<Rewrite<'static>>] = &[
             true => Ok(()),
             false => rowid_auto_index::rewrite(it.stmt, it.scope),
         },
+    },
+    // After `upsert_subquery`, which moves `excluded` out of subqueries, and `rowid_auto_index`, which does the opposite.
+    Rule {
+        name: "inserted_rowid",
+        kind: Workaround,
+        applies: |it| inserted_rowid::may_apply(it.stmt),
+        apply: |it| inserted_rowid::rewrite(it.stmt, it.target),
     },
     // After `rowid_auto_index`, which changes the conflict target too.
     Rule {

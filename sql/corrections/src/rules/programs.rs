@@ -2,12 +2,14 @@
 
 use ferrolite_sql_runtime::rule::Rule;
 use ferrolite_sql_runtime::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
+use ferrolite_sql_schema::foreign_keys::parent_affinity;
 use ferrolite_sql_schema::foreign_keys::{
-    action_order, action_transactions, child_index, deleted_child, restrict_code, returning,
-    returning_before_actions,
+    action_order, action_transactions, child_index, deleted_child, ignored_violations,
+    restrict_code, returning, returning_before_actions,
 };
 use ferrolite_sql_schema::{null_rowid_alias, vector_index, without_rowid};
 use ferrolite_sql_syntax::stage::compiled::PROGRAM_ROUNDS;
+use turso_parser::ast::ResolveType;
 
 use super::Compiled;
 use crate::compat::case_sensitive_triggers;
@@ -15,12 +17,14 @@ use crate::compat::queries::uncorrelated_upsert_subquery;
 use crate::virtual_table_writes as dml;
 use crate::workarounds::changed_table::materialized_once;
 use crate::workarounds::conflicts::{
-    deleted_own_row, do_update_aborts, ignored_upsert, resolution_program,
+    deleted_own_row, do_update_aborts, ignored_upsert, resolution_program, rollback_on_conflict,
+    strict_defaults, unresolved_conflicts,
 };
 use crate::workarounds::evaluation::{first_use, partial_index_keys, safe_plan};
 use crate::workarounds::expression_indexes::hash_join;
 use crate::workarounds::generated_columns::{
-    delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, upsert_affinity,
+    delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, unread_columns,
+    upsert_affinity,
 };
 use crate::workarounds::queries::{
     compound_limit_counter, recursive_cte_cursor, right_join_cursors, right_join_exits,
@@ -34,6 +38,15 @@ pub const ROUNDS: [&[Rule<Compiled<'static>>]; PROGRAM_ROUNDS] =
 
 /// Before any optimization has changed the engine's layout.
 const LAYOUT: &[Rule<Compiled<'static>>] = &[
+    // It moves no instruction, and follows values in the order of addresses.
+    Rule {
+        name: "unread_generated_columns",
+        kind: Workaround,
+        applies: |it| {
+            it.features.generated_columns && !it.program.readonly && it.any(unread_columns::applies)
+        },
+        apply: |it| it.correct(unread_columns::edit),
+    },
     // This rule and `right_join_cursors` move no instruction, and need the engine's layout of a join.
     Rule {
         name: "right_join_exits",
@@ -86,6 +99,19 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         },
     },
     Rule {
+        name: "unresolved_conflicts",
+        kind: Workaround,
+        applies: |it| {
+            it.info.conflicts.is_some()
+                || it.features.calls && it.any(unresolved_conflicts::is_in_trigger)
+        },
+        apply: |it| {
+            let plan = it.info.conflicts.as_ref();
+            let replaces = it.program.resolve_type == ResolveType::Replace;
+            it.correct(|program| unresolved_conflicts::edit(program, plan, replaces))
+        },
+    },
+    Rule {
         name: "table_from_query",
         kind: Workaround,
         applies: |it| it.info.created_columns.is_some(),
@@ -120,6 +146,16 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         kind: ForeignKeys,
         applies: |it| it.features.deferred_counter && it.writes(deleted_child::applies),
         apply: |it| it.correct(deleted_child::edit),
+    },
+    // Before the next rule: it tells the actions apart by the engine's order.
+    Rule {
+        name: "action_affinity",
+        kind: ForeignKeys,
+        applies: |it| it.features.calls && it.any(parent_affinity::actions::applies),
+        apply: |it| {
+            let mut needs = parent_affinity::actions::needs(&it.program).into_iter();
+            it.correct(|program| parent_affinity::actions::edit(program, needs.next()))
+        },
     },
     Rule {
         name: "action_order",
@@ -156,6 +192,12 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         kind: Workaround,
         applies: |it| it.writes(not_null::has_check_errors),
         apply: |it| it.correct(not_null::edit_errors),
+    },
+    Rule {
+        name: "strict_defaults",
+        kind: Workaround,
+        applies: |it| it.features.type_checks && it.writes(strict_defaults::applies),
+        apply: |it| it.correct(strict_defaults::edit),
     },
     Rule {
         name: "case_sensitive_triggers",
@@ -202,6 +244,13 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
                 && triggers::interrupted_actions::may_apply(&it.program)
         },
         apply: |it| it.correct(triggers::interrupted_actions::edit),
+    },
+    // After `interrupted_actions`, which looks for IGNORE, and `returning_foreign_keys`, which replaces each test.
+    Rule {
+        name: "ignored_violations",
+        kind: ForeignKeys,
+        applies: |it| it.features.calls && it.any(ignored_violations::applies),
+        apply: |it| it.correct(ignored_violations::edit),
     },
     Rule {
         name: "child_index",
@@ -334,12 +383,21 @@ const SUBQUERIES: &[Rule<Compiled<'static>>] = &[Rule {
     apply: |it| it.correct(materialized_once::edit),
 }];
 
-const LAST: &[Rule<Compiled<'static>>] = &[Rule {
-    name: "virtual_table_rows",
-    kind: Compatibility,
-    applies: |it| it.features.stand_in && it.any(dml::rows::applies),
-    apply: |it| {
-        let connection = it.connection;
-        it.correct(|program| dml::rows::edit(program, connection))
+const LAST: &[Rule<Compiled<'static>>] = &[
+    Rule {
+        name: "virtual_table_rows",
+        kind: Compatibility,
+        applies: |it| it.features.stand_in && it.any(dml::rows::applies),
+        apply: |it| {
+            let connection = it.connection;
+            it.correct(|program| dml::rows::edit(program, connection))
+        },
     },
-}];
+    // After the rules that read the statement's OR clause.
+    Rule {
+        name: "rollback_on_conflict",
+        kind: Workaround,
+        applies: |it| rollback_on_conflict::applies(&it.program),
+        apply: |it| it.correct_statement(rollback_on_conflict::edit),
+    },
+];

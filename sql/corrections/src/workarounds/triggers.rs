@@ -13,7 +13,7 @@ mod new_row;
 pub(crate) mod recursion;
 mod replace;
 pub mod returning_order;
-pub(crate) mod rowid_affinity;
+pub(crate) mod row_affinity;
 pub(crate) mod table_names;
 mod view_returning;
 pub(crate) mod when_hash_join;

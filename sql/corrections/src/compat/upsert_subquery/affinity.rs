@@ -11,6 +11,7 @@ use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
 use turso_parser::ast::{Expr, Stmt};
 
 const MARKER: &str = "ferrolite_unconverted";
+const MERGED: &str = "ferrolite_merged";
 
 /// Sets the affinity of each scalar subquery in an operand, so that it remains when the subquery is replaced.
 pub(super) fn keep(operand: &mut Expr, scope: &Scope<'_>) {
@@ -36,6 +37,13 @@ pub(super) fn marked(value: Expr, affinity: Option<Affinity>) -> Expr {
     }
 }
 
+/// Replaces a node that gives a value an affinity or a collation with a call that can be printed.
+pub(super) fn mark_merged(expr: &mut Expr) {
+    if let Expr::MergedColumn(parts) = expr {
+        *expr = functions::expr(MERGED, parts.drain(..).map(|it| *it).collect());
+    }
+}
+
 /// Replaces the markers in a query that has been parsed again.
 pub fn restore(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     visit::all_exprs(stmt, scope, Mode::SYNTAX, |expr, scope| {
@@ -45,6 +53,11 @@ pub fn restore(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
             && let Some(affinity) = scope.affinity(expr)
         {
             *expr = with_affinity((**value).clone(), affinity);
+        } else if let Expr::FunctionCall { name, args, .. } = expr
+            && name.as_str() == MERGED
+            && args.len() > 1
+        {
+            *expr = Expr::MergedColumn(std::mem::take(args));
         }
     })
 }

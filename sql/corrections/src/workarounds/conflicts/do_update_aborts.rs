@@ -8,9 +8,8 @@
 //! Those are the violations in DO UPDATE, and in the triggers and foreign key actions that the OR clause does not reach.
 //! The compiled program is edited to name ABORT for them.
 
-use ferrolite_sql_bytecode::programs;
+use ferrolite_sql_bytecode::PreparedProgram;
 use ferrolite_sql_bytecode::recognition::Recognition;
-use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::ResolveType;
 
@@ -33,17 +32,6 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
             )));
         }
     };
-    for instruction in programs::instructions_mut(program).skip(start) {
-        if let Insn::Halt {
-            err_code, on_error, ..
-        }
-        | Insn::HaltIfNull {
-            err_code, on_error, ..
-        } = instruction
-            && insert_program::is_conflict(*err_code)
-        {
-            on_error.get_or_insert(ResolveType::Abort);
-        }
-    }
+    insert_program::resolve_conflicts(program, start, ResolveType::Abort);
     Ok(Recognition::Complete)
 }

@@ -6,6 +6,7 @@
 use ferrolite_sql_bytecode::instructions::numbered;
 use ferrolite_sql_bytecode::{InsertFlags, Insn, PreparedProgram, programs};
 use ferrolite_sql_runtime::error::code;
+use turso_parser::ast::ResolveType;
 
 /// The instruction that writes the new row.
 #[derive(Clone, Copy)]
@@ -56,8 +57,28 @@ pub(super) fn row_done(program: &PreparedProgram, write: Write) -> Option<usize>
     })
 }
 
+/// Gives a resolution to each instruction from `start` on that reports a conflict and names none.
+pub(super) fn resolve_conflicts(
+    program: &mut PreparedProgram,
+    start: usize,
+    resolution: ResolveType,
+) {
+    for instruction in programs::instructions_mut(program).skip(start) {
+        if let Insn::Halt {
+            err_code, on_error, ..
+        }
+        | Insn::HaltIfNull {
+            err_code, on_error, ..
+        } = instruction
+            && is_conflict(*err_code)
+        {
+            on_error.get_or_insert(resolution);
+        }
+    }
+}
+
 /// Whether an error code of a Halt is that of a constraint to which conflict clauses apply.
-pub(super) fn is_conflict(error_code: usize) -> bool {
+fn is_conflict(error_code: usize) -> bool {
     matches!(
         u32::try_from(error_code),
         Ok(code::CONSTRAINT_PRIMARYKEY

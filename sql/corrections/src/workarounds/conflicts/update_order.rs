@@ -13,7 +13,7 @@ use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use limbo_core::schema::Schema;
-use turso_parser::ast::{Expr, Indexed, Stmt, Update};
+use turso_parser::ast::{Expr, Indexed, Literal, Operator, Stmt, Update};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     let Stmt::Update(Update {
@@ -45,7 +45,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         });
         let scope = Scope::of(schema);
         visit::exprs(&mut **condition, &scope, Mode::SYNTAX, |expr, scope| {
-            if is_possible {
+            if is_possible || cannot_search(expr) {
                 return Ok(Descend::No);
             }
             if let Expr::Id(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) =
@@ -68,4 +68,13 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         *indexed = Some(Indexed::NotIndexed);
     }
     Ok(())
+}
+
+/// Whether an expression is a comparison that no index on a column serves.
+fn cannot_search(expr: &Expr) -> bool {
+    match expr {
+        Expr::Binary(_, Operator::NotEquals, _) => true,
+        Expr::Binary(_, Operator::IsNot, right) => **right != Expr::Literal(Literal::Null),
+        _ => false,
+    }
 }

@@ -20,6 +20,7 @@ use ferrolite_sql_bytecode::instructions::{
 };
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::{address, at, goto, target};
+use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram};
 use ferrolite_sql_runtime::error::code;
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -163,6 +164,7 @@ impl Part {
         match self {
             Self::Before => {
                 editor.set(seek, goto(row_done));
+                programs::instructions_mut(&mut editor.program).for_each(keys::waive_all);
                 pass_on_ignore(editor);
             }
             Self::Rest => {
@@ -170,9 +172,43 @@ impl Part {
                     editor.set(first.start, goto(seek));
                 }
                 omit_callers_work(editor, delete);
+                skip_index(editor);
             }
         }
         Ok(())
+    }
+}
+
+/// Makes a DELETE take the rowid that it would look up in an index on the rowid's alias. The entry is already removed.
+fn skip_index(editor: &mut Editor<'_>) {
+    let mut lookup = None;
+    for (address, instruction) in numbered(editor.original) {
+        match *instruction {
+            Insn::SeekGE {
+                start_reg,
+                target_pc,
+                ..
+            }
+            | Insn::SeekLE {
+                start_reg,
+                target_pc,
+                ..
+            } => lookup = Some((address, start_reg, target_pc)),
+            Insn::RowSetAdd { rowset_reg, .. } => {
+                if let Some((seek, value_reg, target_pc)) = lookup {
+                    let target_pc = editor.append([
+                        Insn::RowSetAdd {
+                            rowset_reg,
+                            value_reg,
+                        },
+                        Insn::Goto { target_pc },
+                    ]);
+                    editor.set(seek, Insn::Goto { target_pc });
+                }
+                return;
+            }
+            _ => {}
+        }
     }
 }
 
@@ -196,11 +232,9 @@ fn pass_on_ignore(editor: &mut Editor<'_>) {
 /// Omits the foreign key checks and the index updates before the `Delete` at this address, and does not count the row.
 fn omit_callers_work(editor: &mut Editor<'_>, delete: usize) {
     for instruction in programs::instructions_mut(&mut editor.program).take(delete + 1) {
+        keys::waive(instruction);
         match instruction {
-            Insn::Halt { err_code, .. } if *err_code == code::CONSTRAINT_FOREIGNKEY as usize => {
-                *instruction = Insn::Noop;
-            }
-            Insn::FkCounter { .. } | Insn::IdxDelete { .. } => *instruction = Insn::Noop,
+            Insn::IdxDelete { .. } => *instruction = Insn::Noop,
             Insn::Delete {
                 is_part_of_update, ..
             } => *is_part_of_update = true,
@@ -261,6 +295,7 @@ fn delete_first(editor: &mut Editor<'_>, rowid: &Deletion<'_>, all: &[Deletion<'
         can_fallthrough: true,
     };
     editor.before(rowid.end, [leave]);
+    editor.at_start([set_null(return_reg)]);
     for other in all
         .iter()
         .filter(|it| it.cursor == rowid.cursor && it.index.is_some())
@@ -388,6 +423,7 @@ fn recheck_keys(editor: &mut Editor<'_>, deletion: &Deletion<'_>) -> Result {
         // The row may have no entry in a partial index.
         let has_entry = editor.register();
         let flag = |value| integer(value, has_entry);
+        editor.at_start([flag(0)]);
         editor.set(address, flag(1));
         let mut block = vec![flag(0)];
         if index.unique {

@@ -1,0 +1,54 @@
+-- @ excluded compares like the columns of its table
+CREATE TABLE reading(id INTEGER PRIMARY KEY, code TEXT, note TEXT); INSERT INTO reading VALUES (1, '1', 'old');
+INSERT INTO reading VALUES (1, 2, 'new') ON CONFLICT (id) DO UPDATE SET note = excluded.note WHERE excluded.code = 2; SELECT * FROM reading;
+INSERT INTO reading VALUES (1, 3, 'newer') ON CONFLICT (id) DO UPDATE SET note = excluded.note WHERE EXISTS (SELECT 1 WHERE excluded.code IN (3, 4)); SELECT * FROM reading;
+-- @ OR ROLLBACK keeps the transaction after a value of the wrong type
+CREATE TABLE t(id INTEGER PRIMARY KEY, a);
+BEGIN; INSERT INTO t VALUES (1, 'x');
+INSERT OR ROLLBACK INTO t VALUES ('text', 2);
+UPDATE OR ROLLBACK t SET id = a;
+COMMIT; SELECT * FROM t;
+-- @ the conflict clause of a primary key does not apply to the rowid
+CREATE TABLE t(code TEXT PRIMARY KEY ON CONFLICT REPLACE, n NOT NULL ON CONFLICT IGNORE); INSERT INTO t VALUES ('a', 1), ('b', 2);
+UPDATE t SET rowid = 1 WHERE code = 'b';
+INSERT INTO t(code) VALUES ('c'); SELECT rowid, * FROM t;
+-- @ RETURNING a REAL column of a view
+CREATE TABLE t(a REAL); CREATE VIEW v AS SELECT a FROM t; CREATE TRIGGER g INSTEAD OF INSERT ON v BEGIN INSERT INTO t VALUES (NEW.a); END;
+INSERT INTO v VALUES (4) RETURNING a;
+-- @ FAIL commits no orphan of a deferred key
+PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY);
+CREATE TABLE child(p INT REFERENCES parent DEFERRABLE INITIALLY DEFERRED, n NOT NULL);
+INSERT OR FAIL INTO child VALUES (7, 1), (8, NULL) RETURNING n; SELECT * FROM child;
+CREATE TRIGGER g AFTER INSERT ON child BEGIN SELECT RAISE(FAIL, 'stop'); END;
+INSERT INTO child VALUES (7, 1); SELECT * FROM child;
+-- @ FAIL keeps its rows beside a deferred key with an action
+PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY);
+CREATE TABLE child(p INT REFERENCES parent ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED);
+CREATE TABLE other(a UNIQUE ON CONFLICT FAIL);
+INSERT INTO other VALUES (1), (2), (1); SELECT * FROM other;
+-- @ children keep the spelling of their keys
+PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY, name); INSERT INTO parent VALUES (1, 'a'), (2, 'b');
+CREATE TABLE plain(p REFERENCES parent); CREATE INDEX by_p ON plain(p); INSERT INTO plain VALUES ('01');
+CREATE TABLE acting(p TEXT UNIQUE REFERENCES parent ON DELETE SET NULL, n); INSERT INTO acting VALUES ('2', 1), ('2.0', 2);
+CREATE TABLE log(old_key, new_key); CREATE TRIGGER g AFTER UPDATE ON acting BEGIN INSERT INTO log VALUES (OLD.p, NEW.p); END;
+REPLACE INTO parent VALUES (1, 'c'); SELECT * FROM plain;
+REPLACE INTO parent VALUES (2, 'd'); SELECT * FROM acting; SELECT * FROM log;
+-- @ the actions of an UPDATE and of DROP TABLE begin with the last key
+PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY); INSERT INTO parent VALUES (1); CREATE TABLE log(what);
+CREATE TABLE a(p INT REFERENCES parent ON UPDATE CASCADE ON DELETE SET NULL); CREATE TRIGGER ga AFTER UPDATE ON a BEGIN INSERT INTO log VALUES ('a'); END;
+CREATE TABLE b(p INT REFERENCES parent ON UPDATE CASCADE ON DELETE SET NULL); CREATE TRIGGER gb AFTER UPDATE ON b BEGIN INSERT INTO log VALUES ('b'); END;
+CREATE TABLE c(p INT REFERENCES parent ON UPDATE CASCADE ON DELETE SET NULL); CREATE TRIGGER gc AFTER UPDATE ON c BEGIN INSERT INTO log VALUES ('c'); END;
+INSERT INTO a VALUES (1); INSERT INTO b VALUES (1); INSERT INTO c VALUES (1);
+UPDATE parent SET id = 2; DROP TABLE parent; SELECT what FROM log ORDER BY rowid;
+-- @ REPLACE fires the DELETE triggers of a table with an index on its rowid
+PRAGMA recursive_triggers = ON; CREATE TABLE t(id INTEGER PRIMARY KEY, code UNIQUE); CREATE INDEX by_id ON t(id); CREATE TABLE log(id);
+CREATE TRIGGER g AFTER DELETE ON t BEGIN INSERT INTO log VALUES (OLD.id); END;
+INSERT INTO t VALUES (8, 'a'), (5, 'b'); REPLACE INTO t(code) VALUES ('a'); UPDATE OR REPLACE t SET id = 5 WHERE code = 'a';
+SELECT * FROM t; SELECT * FROM log; PRAGMA integrity_check;
+-- @ a unique index is checked before the constraints after the schema is loaded again
+CREATE TABLE t(a UNIQUE, b, n); CREATE UNIQUE INDEX by_b ON t(b); INSERT INTO t VALUES (1, 1, 0), (2, 2, 0);
+ALTER TABLE t ADD COLUMN c;
+INSERT INTO t(a, b) VALUES (1, 2) ON CONFLICT DO UPDATE SET n = n + 1; SELECT * FROM t;
+-- @ an UPDATE whose condition no index serves visits the rows in rowid order
+CREATE TABLE t(a UNIQUE, b UNIQUE); INSERT INTO t VALUES (3, 1), (2, 2), (1, 3);
+UPDATE OR IGNORE t SET b = 0 WHERE a <> 9; SELECT * FROM t;
