@@ -45,7 +45,7 @@ impl Session {
         }
         self.cache.wake(&self.connection);
         self.savepoints.set_cache_pages(self.cache.pages());
-        let _current = self.enter();
+        let _current = (self.enter(), self.client.enter_for_checks());
         let _text =
             invalid_text::Scope::enter(statement.computes_stored_values() && !self.is_migrating);
         let is_first = statement.inner.row().is_none();
@@ -71,6 +71,9 @@ impl Session {
             }
             stepped => stepped,
         };
+        if is_first && self.database.reservations.is_active() {
+            self.note_order_reads(statement);
+        }
         // The permission covers all attempts of one run.
         statement.slicing = None;
         if !matches!(stepped, Ok(Step::Row)) {
@@ -339,6 +342,9 @@ impl Session {
                 Ok(StepResult::Busy) => break LimboError::Busy,
                 Ok(StepResult::Yield) if self.needs_blocking_thread(statement) => {
                     return Err(Error::AllowanceExceeded);
+                }
+                Ok(StepResult::Yield) if statement.has_no_savepoint && self.reasons_for_savepoint(statement).is_some() => {
+                    return self.advance_atomically(statement);
                 }
                 // Ferrolite's I/O is synchronous, so these results are only the engine's own pauses.
                 Ok(StepResult::IO | StepResult::Yield | StepResult::Sleep { .. }) => {

@@ -83,7 +83,7 @@ struct Active {
 }
 
 /// Restores the previously active session, also when the engine panics.
-struct Restore(Option<Active>);
+pub struct Restore(Option<Active>);
 
 impl Drop for Restore {
     fn drop(&mut self) {
@@ -190,13 +190,22 @@ impl SessionContext {
 
     /// Runs `act` with this session active on the thread. The engine may parse the text at address `text` for it.
     pub fn enter<T>(self: &Arc<Self>, text: usize, act: impl FnOnce() -> T) -> T {
-        let active = Active {
+        let _restore = self.activate(text);
+        act()
+    }
+
+    /// Makes a session that has temporary objects active, because the queries that check its writes depend on them.
+    pub fn enter_for_checks(self: &Arc<Self>) -> Option<Restore> {
+        let is_used = self.temporary.is_used.load(Ordering::Relaxed);
+        is_used.then(|| self.activate(0))
+    }
+
+    fn activate(self: &Arc<Self>, text: usize) -> Restore {
+        Restore(ACTIVE.replace(Some(Active {
             client: Arc::clone(self),
             text,
             queries: Vec::new(),
-        };
-        let _restore = Restore(ACTIVE.replace(Some(active)));
-        act()
+        })))
     }
 
     /// Whether the stored ASTs of this schema are known to be rewritten.

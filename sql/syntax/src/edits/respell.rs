@@ -156,7 +156,7 @@ fn respell(name: &mut Name) {
 
 /// Respells a name that stands for a column of `table`, or else for its rowid.
 fn assigned(name: &mut Name, table: Option<&Table>) {
-    if table.is_none_or(|it| it.get_column_by_name(name.as_str()).is_some()) {
+    if table.is_some_and(|it| it.get_column_by_name(name.as_str()).is_some()) {
         respell(name);
     }
 }
