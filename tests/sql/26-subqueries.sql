@@ -239,3 +239,11 @@ SELECT n IN (SELECT s FROM t UNION ALL SELECT n FROM t LIMIT (SELECT 1)) AS p, s
 -- @ the last part's collation after IN with a subquery in LIMIT
 -- differs: refused, because the nested query would have the collation of its first part
 SELECT 'A' IN (SELECT 'a' UNION ALL SELECT 'b' COLLATE NOCASE LIMIT (SELECT 1)) AS p;
+-- @ the affinity of a scalar subquery before IN
+CREATE TABLE a(n INT, s TEXT, c TEXT COLLATE NOCASE); CREATE TABLE b(id INTEGER PRIMARY KEY); INSERT INTO a VALUES (1, '01', 'A'), (2, '2', 'b'); INSERT INTO b VALUES (1);
+SELECT (SELECT id FROM b) IN (SELECT s FROM a), (SELECT id FROM b) NOT IN (VALUES ('01')), (SELECT s FROM a WHERE n = 2) IN (SELECT 2), (SELECT id FROM b WHERE 0) IN (SELECT s FROM a);
+SELECT n FROM a WHERE (n, (SELECT id FROM b)) IN (SELECT n, s FROM a);
+SELECT n FROM a WHERE (SELECT id FROM b WHERE id = n) IN (SELECT s FROM a);
+SELECT (SELECT 'a') IN (SELECT c FROM a), (SELECT CAST('a' AS TEXT)) IN (SELECT c FROM a), (SELECT c FROM a WHERE n = 1) IN (SELECT 'a');
+SELECT count(*), (SELECT id FROM b) IN (SELECT s FROM a) FROM a GROUP BY n HAVING (SELECT id FROM b) IN (SELECT s FROM a);
+DELETE FROM a WHERE (SELECT id FROM b WHERE id = n) IN (SELECT s FROM a) RETURNING n;

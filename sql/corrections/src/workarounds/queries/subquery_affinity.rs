@@ -5,12 +5,12 @@
 //! SELECT * FROM (SELECT DISTINCT coalesce(CAST(NULL AS INT), (SELECT n FROM u)) AS n FROM t) WHERE n = '7'
 //! ```
 //!
-//! The engine knows this affinity only when it emits a comparison. Outer queries and CREATE TABLE AS see none. Nor does
+//! The engine knows this affinity only when it emits a comparison. Outer queries, `IN (SELECT …)` and CREATE TABLE AS see none. Nor does
 //! its planner, which searches an index of strings for the number in `text_column = (SELECT n FROM u)`. The `coalesce()` is one that [sets the affinity](with_affinity).
 
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_syntax::ast::aggregates::contents::has_star;
-use ferrolite_sql_syntax::ast::row_values::core;
+use ferrolite_sql_syntax::ast::row_values::{core, values};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::scope::affinity::{compares_like, with_affinity};
 use ferrolite_sql_syntax::ast::scope::collation::like_column;
@@ -102,6 +102,10 @@ pub(crate) fn may_compare(expr: &Expr) -> bool {
             may_have_affinity(left) || may_have_affinity(right)
         }
         Expr::Between { start, end, .. } => may_have_affinity(start) || may_have_affinity(end),
+        Expr::InSelect { lhs, .. } => match values(lhs) {
+            Some(row) => row.iter().any(|it| may_have_affinity(it)),
+            None => may_have_affinity(lhs),
+        },
         _ => false,
     }
 }
@@ -115,6 +119,15 @@ fn compare(operand: &mut Expr, other: &Expr, scope: &Scope<'_>) {
         && let Some(affinity) = scalar_affinity(operand, scope).filter(Affinity::is_numeric)
     {
         *operand = with_affinity(std::mem::take(operand), affinity);
+    }
+}
+
+/// Shows the affinity of a scalar subquery, or of those in a row value.
+fn show(expr: &mut Expr, scope: &Scope<'_>) {
+    if let Some(affinity) = scalar_affinity(expr, scope).filter(|it| *it != Affinity::None) {
+        *expr = with_affinity(std::mem::take(expr), affinity);
+    } else if let Expr::Parenthesized(row) = expr {
+        row.iter_mut().for_each(|it| show(it, scope));
     }
 }
 
@@ -171,6 +184,7 @@ impl Visitor for SubqueryAffinity {
                 compare(start, lhs, scope);
                 compare(end, lhs, scope);
             }
+            Expr::InSelect { lhs, .. } => show(lhs, scope),
             _ => {}
         }
         Ok(Descend::Yes)
@@ -190,12 +204,7 @@ impl Visitor for SubqueryAffinity {
         let OneSelect::Select { columns, .. } = &mut query.body.select else {
             return Ok(());
         };
-        for expr in properties::shown(columns).filter(|expr| is_subquery(expr)) {
-            if let Some(affinity) = scalar_affinity(expr, &scope).filter(|it| *it != Affinity::None)
-            {
-                *expr = with_affinity(std::mem::take(expr), affinity);
-            }
-        }
+        properties::shown(columns).for_each(|it| show(it, &scope));
         Ok(())
     }
 }
