@@ -95,13 +95,13 @@ fn check(instruction: &Insn) -> Option<Check> {
         }
         Insn::Function { start_reg, ref func, .. } => match func.func.to_string().as_str() {
             "btrim" | "concat" | "concat_ws" | "lpad" | "ltrim" | "regexp" | "repeat" | "replace" | "reverse" | "rpad" | "rtrim"
-            | "strftime" | "string_reverse" | "trim" | "unicode" | "unistr" => always(check_blobs),
+            | "strftime" | "string_reverse" | "trim" | "unistr" => always(check_blobs),
             "unhex" if func.arg_count > 1 => always(check_blobs),
             "char" | "chr" => always(check_code_points),
             "format" | "printf" => always(check_format),
             "glob" | "like" => always(check_pattern),
             like::FUNCTION => if_blob([Some((start_reg, check_pattern)), blob(start_reg + 2).filter(|_| func.arg_count > 2)]),
-            subtype::CAST_TO_TEXT => if_blob([blob(start_reg), None]),
+            "unicode" | subtype::CAST_TO_TEXT if func.arg_count > 0 => if_blob([blob(start_reg), None]),
             "json_error_position" | "json_valid" => return None,
             "json_array_length" | "json_type" => always(check_paths),
             "->>" | "json_extract" | "jsonb_extract" => json(Some(check_selected)),
@@ -210,9 +210,9 @@ fn check_pattern(arguments: Arguments<'_>) -> Result {
     )
 }
 
-/// Whether the result of a JSON function has U+FFFD, which the engine writes in place of invalid bytes.
-fn has_replacement(result: &Value) -> bool {
-    let bytes = bytes(result);
+/// Whether a value has U+FFFD, which the engine's JSON functions read in place of invalid bytes.
+fn has_replacement(value: &Value) -> bool {
+    let bytes = bytes(value);
     memchr::memchr_iter(0xef, bytes).any(|at| bytes.get(at + 1..at + 3) == Some(&[0xbf, 0xbd]))
 }
 
@@ -238,6 +238,9 @@ fn check_lookup(arguments: Arguments<'_>, returns_text: bool) -> Result {
     let document = arguments.get(0);
     arguments.iter().skip(1).try_for_each(|path| {
         refuse_blob(is_binary(path))?;
+        if has_replacement(path) {
+            check_documents(arguments)?;
+        }
         surrogates::check_lookup(document, path, returns_text)
     })
 }

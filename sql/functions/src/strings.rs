@@ -176,14 +176,6 @@ pub(crate) fn char(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     Ok(Value::exec_char(arguments.iter()))
 }
 
-pub(crate) fn unicode(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    let text = arguments.get(0).cast_text_ref();
-    let first = text
-        .and_then(|it| it.chars().next())
-        .filter(|it| *it != '\0');
-    Ok(first.map_or(Value::Null, |it| Value::from_i64(u32::from(it).into())))
-}
-
 /// Admits a result as long as the first argument is as a string.
 pub(crate) fn admit_text(arguments: Arguments<'_>) -> Result {
     admit_value(text_size(arguments.get(0)))

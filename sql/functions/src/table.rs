@@ -171,7 +171,6 @@ const GUARDED: &[(&str, Guard)] = &[
     ("time_until", Admitted(extensions::admit_time)),
     ("trim", Swapped(search::trim::<true, true>)),
     ("unhex", Swapped(search::unhex)),
-    ("unicode", Swapped(strings::unicode)),
     ("unistr", Admitted(admit_growth::<3>)),
     ("unistr_quote", Replaced(strings::unistr_quote, 1, 1)),
     ("upper", Swapped(strings::upper)),
@@ -206,7 +205,7 @@ const BOUNDED: &[&str] = &[
     "pi", "pow", "power", "radians", "random", "rank", "round", "row_number",
     "sign", "sin", "sinh", "soundex", "sqlite_source_id", "sqlite_version", "sqrt", "stddev", "struct_extract", "struct_pack",
     "substr", "substring", "subtype", "sum", "tan", "tanh", "time", "time_micro", "time_milli", "time_nano", "time_now", "time_parse",
-    "time_unix", "timediff", "to_timestamp", "total", "total_changes", "trunc", "turso_version", "typeof", "union_extract",
+    "time_unix", "timediff", "to_timestamp", "total", "total_changes", "trunc", "turso_version", "typeof", "unicode", "union_extract",
     "union_tag", "union_value", "unixepoch", "unlikely", "uuid4", "uuid4_str", "uuid7", "uuid7_str", "uuid7_timestamp_ms",
     "uuid_blob", "uuid_str", "validate_ipaddr",
 ];

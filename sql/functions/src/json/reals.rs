@@ -16,6 +16,14 @@ use crate::arguments::{Arguments, Result};
 
 /// Returns the value to pass to the engine's JSON functions.
 pub(super) fn exact(value: &Value) -> Cow<'_, Value> {
+    // This test passes most numbers that have at most 15 digits, without formatting them.
+    if let Value::Numeric(Numeric::Float(real)) = value
+        && let real = f64::from(*real)
+        && real.abs() < 1e9
+        && (real * 1e6).round() / 1e6 == real
+    {
+        return Cow::Borrowed(value);
+    }
     text(value).map_or(Cow::Borrowed(value), |it| {
         Cow::Owned(Value::Text(Text::json(it)))
     })

@@ -39,6 +39,7 @@ const CONVERSIONS: &[&str] = &[
     "(SELECT value FROM json_each(CAST('[\"' || b || '\"]' AS BLOB)))",
     "CAST(char(length(b) * 16 + 7) || b AS BLOB) ->> '$'",
     "(SELECT count(*) FROM (SELECT 1 FROM s AS i WHERE i.rowid <= s.rowid GROUP BY i.b || ':' || i.c))",
+    "quote(json_type(CAST('{\"' || b || '\":1}' AS BLOB), '$.a' || char(65533)))",
     "j ->> 0",
     "json_extract(j, '$[0]')",
     "jsonb(j) ->> '$[0]'",
@@ -78,7 +79,7 @@ fn a_statement_that_computes_invalid_text_fails_and_is_undone() {
             SELECT (SELECT count(*) FROM t), (SELECT count(*) FROM f), group_concat(c) FROM s => 1|0|0,0
             SELECT a FROM w => !not valid UTF-8
             SELECT c FROM s ORDER BY ({text}), c => !not valid UTF-8
-            DELETE FROM s RETURNING {text} => !not valid UTF-8
+            UPDATE s SET c = 1 RETURNING {text} => !not valid UTF-8
             PRAGMA integrity_check => ok"#
         ));
     }
