@@ -63,7 +63,8 @@ FORMS = {
         *(Form(name, variant) for name, variant in VARIANTS.items()),
         # SQLite ignores this PRAGMA.
         Form("unoptimized", prelude=("PRAGMA ferrolite_optimizer = OFF",)),
-        Form("hrana", protocol=sessions.HRANA),
-        Form("rqlite", protocol=sessions.RQLITE),
+        # These protocols refuse foreign key actions that the client has not asked for.
+        Form("hrana", prelude=("PRAGMA foreign_keys = ON",), protocol=sessions.HRANA),
+        Form("rqlite", prelude=("PRAGMA foreign_keys = ON",), protocol=sessions.RQLITE),
     )
 }

@@ -63,6 +63,7 @@ async fn the_shell_runs_actions_only_on_request() {
     let cases = [
         ("BEGIN; PRAGMA foreign_keys = OFF; DROP TABLE author; COMMIT", true, 1),
         ("REPLACE INTO author VALUES (1)", true, 1),
+        ("BEGIN CONCURRENT; DELETE FROM author; COMMIT", true, 1),
         ("DELETE FROM author; INSERT INTO author VALUES (1)", true, 1),
         ("PRAGMA foreign_keys = OFF; DROP TABLE author", false, 1),
         ("PRAGMA foreign_keys = ON; DELETE FROM author", false, 0),

@@ -142,7 +142,10 @@ impl LostPragmas {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Intent {
     None,
-    On,
+    On {
+        /// It was sent outside a transaction, so SQLite too would run the actions.
+        is_effective: bool,
+    },
     Off {
         /// A write has followed it.
         is_used: bool,
@@ -187,7 +190,12 @@ impl ForeignKeys {
         let sql = first_statement(sql);
         let setting = sets_foreign_keys(sql);
         match (setting, &mut self.intent) {
-            (Some(true), intent) => *intent = Intent::On,
+            (Some(_), Intent::On { is_effective: true }) if session.in_transaction() => {}
+            (Some(true), intent) => {
+                *intent = Intent::On {
+                    is_effective: !session.in_transaction(),
+                }
+            }
             (Some(false), intent) => {
                 *intent = Intent::Off {
                     is_used: false,
@@ -213,11 +221,11 @@ impl ForeignKeys {
             }
         }
         session.set_foreign_key_actions(match self.intent {
-            Intent::On => ForeignKeyActions::Run,
+            Intent::On { .. } => ForeignKeyActions::Run,
             _ if is_refused => ForeignKeyActions::Refuse,
             _ => ForeignKeyActions::RefuseInDrop,
         });
-        if is_rebuild && self.intent != Intent::On {
+        if is_rebuild && !matches!(self.intent, Intent::On { .. }) {
             session.skip_foreign_keys();
         }
     }
