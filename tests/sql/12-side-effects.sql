@@ -36,7 +36,7 @@ INSERT INTO t VALUES (1); INSERT INTO t VALUES (NULL); UPDATE t SET a = NULL; UP
 CREATE TABLE t(a); INSERT INTO t VALUES (1); ALTER TABLE t ADD b DEFAULT (-(9223372036854775808)); ALTER TABLE t ADD c INT DEFAULT -'3.0'; INSERT INTO t(a) VALUES (2); SELECT typeof(b), quote(c) FROM t;
 -- @ a default that negates a string with an integral REAL
 -- differs: rejected, because SQLite gives old and new rows different types
-CREATE TABLE t(a); INSERT INTO t VALUES (1); ALTER TABLE t ADD b DEFAULT -'3.0';
+CREATE TABLE t(a); INSERT INTO t VALUES (1); ALTER TABLE t ADD b TEXT DEFAULT -'3.0';
 -- @ ignore_check_constraints where a generated NOT NULL column precedes its source
 -- differs: rejected, because NOT NULL would not be checked
 CREATE TABLE t(g AS (a) NOT NULL, a); PRAGMA ignore_check_constraints = ON; INSERT INTO t VALUES (1);

@@ -132,10 +132,10 @@ impl Session {
         let commits = self.connection.get_auto_commit();
         let queries = orphan_queries::queries(&self.connection, keys_of(tables, commits));
         self.client.recompile_statements();
+        let retried = (statement.inner.get_sql().to_owned(), tables.to_vec());
         let start = || self.advance_atomically(statement);
-        let started = queries.and_then(|it| {
-            returning::with_check(&self.connection, tables.to_vec(), it, commits, start)
-        });
+        let started = queries
+            .and_then(|it| returning::with_check(&self.connection, retried, it, commits, start));
         // The check is valid for this run only.
         self.client.recompile_statements();
         started.map_err(|error| self.explain_write(error))?

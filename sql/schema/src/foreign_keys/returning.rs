@@ -34,6 +34,8 @@ struct Check {
     covers_deferred: bool,
     /// The tables whose keys it covers.
     tables: Vec<String>,
+    /// The text of the statement. Others may be compiled for its recursive triggers.
+    sql: String,
 }
 
 thread_local! {
@@ -53,7 +55,7 @@ impl Drop for Retrying {
 /// for the keys of `tables`.
 pub fn with_check<T>(
     connection: &Arc<Connection>,
-    tables: Vec<String>,
+    (sql, tables): (String, Vec<String>),
     queries: Vec<String>,
     covers_deferred: bool,
     act: impl FnOnce() -> T,
@@ -62,8 +64,7 @@ pub fn with_check<T>(
     let check = move |connection: &Arc<Connection>, _: &[Register]| {
         let left = orphan_queries::count_rows(&queries, |sql| transaction::part(connection, sql))?;
         if left.exceeds(&before) {
-            let message = "FOREIGN KEY constraint failed".to_owned();
-            return Err(LimboError::ForeignKeyConstraint(message));
+            return Err(violation());
         }
         Ok(Value::Null)
     };
@@ -74,8 +75,13 @@ pub fn with_check<T>(
         call,
         covers_deferred,
         tables,
+        sql,
     }));
     Ok(act())
+}
+
+fn violation() -> LimboError {
+    LimboError::ForeignKeyConstraint("FOREIGN KEY constraint failed".to_owned())
 }
 
 pub fn applies() -> bool {
@@ -87,6 +93,7 @@ pub fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
         mut call,
         covers_deferred,
         tables,
+        sql,
     }) = CHECK.with_borrow(Clone::clone)
     else {
         return Ok(Recognition::Complete);
@@ -134,7 +141,11 @@ pub fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let is_start =
         |address: &usize| matches!(programs::at(program, *address), Some(Insn::Rewind { .. }));
     let Some(start) = (0..row.unwrap_or(0)).rfind(is_start) else {
-        return Ok(Recognition::Failed);
+        return match row.is_none() && program.sql != sql {
+            true => Ok(Recognition::Complete),
+            // The rows of a view are returned by a later edit, so the violation of the first run stands.
+            false => Err(violation()),
+        };
     };
     programs::insert_before(program, start, [call])?;
     Ok(Recognition::Complete)
