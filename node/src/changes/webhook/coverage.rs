@@ -4,6 +4,7 @@
 //! refuses to start, and a running one reports a failure.
 
 use ferrolite_consensus::Index;
+use tokio::time::Instant;
 
 use super::WebhookConfig;
 use crate::error::Error;
@@ -13,6 +14,8 @@ use crate::sessions::failure::Failure;
 
 /// The number of ignored databases that are named.
 const NAMED: usize = 3;
+/// The pause after listing the databases, as a multiple of the time that it took. There may be thousands.
+const PAUSE_FACTOR: u32 = 50;
 
 /// The description of some ignored databases.
 #[derive(Debug, Clone)]
@@ -75,6 +78,8 @@ pub(crate) fn check(handle: &Handle, config: &WebhookConfig) -> Result<(), Error
 pub(super) struct Coverage {
     /// The commit index at which the databases were listed.
     listed: Index,
+    /// When they may be listed again.
+    due: Option<Instant>,
     ignored: Option<Ignored>,
 }
 
@@ -85,8 +90,8 @@ impl Coverage {
         handle: &Handle,
         config: &WebhookConfig,
     ) -> Result<Option<String>, Failure> {
-        let committed = handle.committed();
-        if config.is_database_implied && self.listed != committed {
+        let (committed, now) = (handle.committed(), Instant::now());
+        if config.is_database_implied && self.listed != committed && self.due <= Some(now) {
             let (own, config) = (handle.clone(), config.clone());
             let ignored = run_blocking(move || ignored(&own, &config)).await??;
             if let Some(ignored) = ignored
@@ -96,6 +101,7 @@ impl Coverage {
                 log::warn!("{}", ignored.message);
             }
             (self.listed, self.ignored) = (committed, ignored);
+            self.due = Some(now + now.elapsed() * PAUSE_FACTOR);
         }
         let ignored = self.ignored.clone();
         handle.journal.webhook.update(|state| {
