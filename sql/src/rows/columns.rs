@@ -82,7 +82,8 @@ impl Table {
     pub(super) fn new(entry: &SchemaEntry) -> Result<Self, Error> {
         let sql = entry.sql.clone().unwrap_or_default();
         let root = entry.root;
-        let stmt = SqliteDialect.parse_table_sql_ast(&constant_defaults::with_quoted_words(&sql))?;
+        let stmt =
+            SqliteDialect.parse_table_sql_ast(&constant_defaults::with_quoted_words(&sql))?;
         let table = dialect::rewritten_table(stmt, root)?;
         let mut columns = Vec::with_capacity(table.columns().len());
         let mut sources = Vec::with_capacity(table.columns().len());

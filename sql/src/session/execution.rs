@@ -343,7 +343,10 @@ impl Session {
                 Ok(StepResult::Yield) if self.needs_blocking_thread(statement) => {
                     return Err(Error::AllowanceExceeded);
                 }
-                Ok(StepResult::Yield) if statement.has_no_savepoint && self.reasons_for_savepoint(statement).is_some() => {
+                Ok(StepResult::Yield)
+                    if statement.has_no_savepoint
+                        && self.reasons_for_savepoint(statement).is_some() =>
+                {
                     return self.advance_atomically(statement);
                 }
                 // Ferrolite's I/O is synchronous, so these results are only the engine's own pauses.
