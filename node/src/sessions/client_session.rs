@@ -305,7 +305,8 @@ impl ClientSession {
         mode: ExecutionMode,
     ) -> Result<Result<Box<CachedStatement>, Error>, Failure> {
         let allowance = self.allowance(mode);
-        if let Err(error) = (self.statements).repair(text, &self.sql, allowance) {
+        let mut prepare = |sql: &str| self.concurrency.prepare(&self.sql, sql, allowance);
+        if let Err(error) = self.statements.repair(text, &mut prepare) {
             return Ok(Err(error));
         }
         if let Some(cached) = self.statements.take(text)? {
@@ -315,8 +316,12 @@ impl ClientSession {
             return Err(Failure::new(ErrorCode::INTERNAL, "no such statement"));
         };
         let rest = sql.get(*at..).unwrap_or_default();
-        match self.sql.prepare_within(rest, allowance) {
-            Ok(Some(statement)) => Ok(Ok(self.statements.wrap(statement, sql, *at))),
+        match prepare(rest) {
+            Ok(Some((statement, is_borrowed))) => {
+                let mut cached = self.statements.wrap(statement, sql, *at);
+                cached.is_borrowed = is_borrowed;
+                Ok(Ok(cached))
+            }
             Ok(None) => Err(Failure::new(ErrorCode::ERROR, "empty statement")),
             Err(error) => Ok(Err(error)),
         }
@@ -330,11 +335,24 @@ impl ClientSession {
     ) -> Result<Box<CachedStatement>, Uncompiled> {
         let cached = self.statements.get(text);
         if matches!(text, Text::Sql { .. })
-            && cached.is_some_and(|it| !self.sql.is_current(&it.statement))
+            && cached.is_some_and(|it| {
+                !self.sql.is_current(&it.statement) || self.concurrency.is_outdated(&self.sql)
+            })
         {
             self.statements.take(text)?;
         }
         Ok(self.statement(text, mode)??)
+    }
+
+    /// Returns the number of parameters of the first statement of `sql`.
+    pub(super) fn parameter_count(
+        &mut self,
+        sql: &str,
+        mode: ExecutionMode,
+    ) -> Result<usize, Error> {
+        let allowance = self.allowance(mode);
+        let prepared = self.concurrency.prepare(&self.sql, sql, allowance)?;
+        Ok(prepared.map_or(0, |(statement, _)| statement.parameter_count()))
     }
 
     /// Describes a statement without running it. Also returns the offset after it.
@@ -402,9 +420,9 @@ impl ClientSession {
                 let result = session.run(cached, params, permit, mode, work);
                 result.inspect(|_| dependency = session.dependency_of(cached))
             };
-            match params.values().filter(|_| self.concurrency.is_open()) {
-                Some(values) => self.run_privately(&mut cached, values, run),
-                None => self.run_shared_or_own(&mut cached, route, run),
+            match self.concurrency.is_open() {
+                true => self.run_privately(&mut cached, params.values().unwrap_or_default(), run),
+                false => self.run_shared_or_own(&mut cached, route, run),
             }
         });
         if let Ok(Err(error)) = &result

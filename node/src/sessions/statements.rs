@@ -70,6 +70,8 @@ pub(crate) struct CachedStatement {
     charge: ProgramCharge,
     /// The statement has run since it was last considered for eviction.
     is_recent: bool,
+    /// It was compiled in the engine of a concurrent transaction, and is not kept.
+    pub(super) is_borrowed: bool,
 }
 
 impl CachedStatement {
@@ -77,6 +79,7 @@ impl CachedStatement {
         Box::new(Self {
             charge: holder.charge(program_bytes(&mut statement, &sql)),
             is_recent: false,
+            is_borrowed: false,
             key: None,
             is_repeated: false,
             sql,
@@ -330,14 +333,14 @@ impl Statements {
     pub(super) fn repair(
         &mut self,
         text: &Text,
-        session: &Session,
-        allowance: Option<u64>,
+        prepare: impl FnOnce(&str) -> Result<Option<(Statement, bool)>, Error>,
     ) -> Result<(), Error> {
         if let Text::Prepared(number) = text
             && let Some(Slot::Released(sql)) = self.peek(*number)
-            && let Some(statement) = session.prepare_within(sql, allowance)?
+            && let Some((statement, is_borrowed)) = prepare(sql)?
         {
-            let cached = CachedStatement::new(statement, Arc::clone(sql), &self.programs);
+            let mut cached = CachedStatement::new(statement, Arc::clone(sql), &self.programs);
+            cached.is_borrowed = is_borrowed;
             if let Some(slot) = self.slot(*number) {
                 *slot = Slot::Prepared(cached);
             }
@@ -468,7 +471,7 @@ impl Statements {
     }
 
     fn store(&mut self, text: &Text, cached: Box<CachedStatement>) {
-        let may_be_kept = cached.charge.may_be_kept();
+        let may_be_kept = cached.charge.may_be_kept() && !cached.is_borrowed;
         match text {
             Text::Prepared(number) => {
                 let Some((slot, is_queued)) = self.entry(*number) else {

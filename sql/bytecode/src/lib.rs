@@ -20,6 +20,7 @@ pub mod programs;
 pub mod queue;
 pub mod recognition;
 pub mod regions;
+pub mod rowid_order;
 pub mod scans;
 pub mod seeks;
 pub mod sharing;

@@ -42,12 +42,14 @@ pub fn may_share(program: &PreparedProgram) -> bool {
 /// Whether a program uses only the main database, and has the same result when it runs again on the same data, with the same counters,
 /// time and random numbers. A wrong answer costs a conflict or the write lock.
 pub fn may_replay(program: &PreparedProgram) -> bool {
-    const UNRECORDED: [&str; 8] = [
+    const UNRECORDED: [&str; 10] = [
         "uuid4",
         "uuid7",
         "uuidv",
         "gen_random_uuid",
         "time_now",
+        "time_since",
+        "time_until",
         "now",
         "conn_txn_id",
         "sequence_",

@@ -4,19 +4,25 @@
 //! NewRowid → key                 or, with AUTOINCREMENT, the AddImm that follows it
 //! other = other_rowid(key)
 //! key = other                    unless that is NULL, or a row has it
+//! …
+//! stored(key, record)
+//! Insert
 //! ```
+//!
+//! The client is not told the rowids of the rows that a trigger inserts, so those are not reserved.
 
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::assembler::assemble;
-use ferrolite_sql_bytecode::instructions::{copy, copy_at, if_null, numbered, table_of};
+use ferrolite_sql_bytecode::instructions::{copy, copy_at, if_null, is_called, numbered, table_of};
 use ferrolite_sql_bytecode::programs::{self, Handle, at, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, native};
 use ferrolite_sql_functions::edit_programs;
 use ferrolite_sql_runtime::engine::inputs;
 use ferrolite_sql_runtime::engine::rowids::TableKey;
 use ferrolite_sql_runtime::transaction::INFALLIBLE_FUNCTION;
-use limbo_core::{Connection, MAIN_DB_ID, Value};
+use ferrolite_sql_runtime::value;
+use limbo_core::{Connection, MAIN_DB_ID, Register, Value};
 
 use super::Result;
 
@@ -63,7 +69,7 @@ fn sites(program: &PreparedProgram) -> impl Iterator<Item = Site> {
 impl Site {
     fn edit(&self, program: &mut PreparedProgram, connection: &Arc<Connection>) -> Result<()> {
         let (address, cursor, key, table) = (self.address, self.cursor, self.key, self.table);
-        let other = programs::allocate(program, 1);
+        let (other, is_trigger) = (programs::allocate(program, 1), is_called(program));
         let choose = native::call(
             connection,
             INFALLIBLE_FUNCTION,
@@ -71,10 +77,19 @@ impl Site {
             other,
             move |_, arguments| {
                 let natural = arguments.first().and_then(|it| it.get_value().as_int());
-                let other = natural.and_then(|it| inputs::other_rowid(table, it));
+                let other = natural.and_then(|it| {
+                    if is_trigger {
+                        inputs::appended(table, it);
+                        return None;
+                    }
+                    inputs::other_rowid(table, it)
+                });
                 Ok(other.map_or(Value::Null, Value::from_i64))
             },
         )?;
+        if is_trigger {
+            return programs::insert_before(program, address + 1, [choose]);
+        }
         let (original, next) = (at(program, address).cloned(), target(address + 1));
         let is_free = target(programs::len(program) + 5);
         assemble::<()>(program, |code| {
@@ -101,15 +116,40 @@ impl Site {
                 );
             }
         })?;
-        for instruction in programs::instructions_mut(program) {
-            // The cursor may be on the row that has the reserved rowid.
+        let mut inserts = Vec::new();
+        for (address, instruction) in programs::instructions_mut(program).enumerate() {
             if let Insn::Insert {
-                cursor: of, flag, ..
+                cursor: of,
+                key_reg,
+                record_reg,
+                flag,
+                ..
             } = instruction
                 && *of == cursor
             {
+                // The cursor may be on the row that has the reserved rowid.
                 *flag = flag.require_seek();
+                inserts.push((address, *key_reg, *record_reg));
             }
+        }
+        for (address, key, record) in inserts {
+            let (first, unused) = (key.min(record), programs::allocate(program, 1));
+            let span = (first, key.abs_diff(record) + 1);
+            let report = native::call(
+                connection,
+                INFALLIBLE_FUNCTION,
+                span,
+                unused,
+                move |_, span| {
+                    let value =
+                        |register: usize| span.get(register - first).map(Register::get_value);
+                    if let Some(rowid) = value(key).and_then(Value::as_int) {
+                        inputs::stored(Some(table), rowid, || value(record).map(value::bytes));
+                    }
+                    Ok(Value::Null)
+                },
+            )?;
+            programs::insert_before(program, address, [report])?;
         }
         Ok(())
     }

@@ -44,7 +44,7 @@ use ferrolite_sql_runtime::context::functions::FunctionSet;
 use ferrolite_sql_runtime::engine::dependencies::SessionReads;
 use ferrolite_sql_runtime::engine::page_caches::Share;
 use ferrolite_sql_runtime::engine::reader;
-use ferrolite_sql_runtime::engine::rowids::Holder;
+use ferrolite_sql_runtime::engine::rowids::{Holder, Tables};
 use ferrolite_sql_runtime::engine::savepoints::Savepoints;
 use ferrolite_sql_runtime::engine::temporary_wal::TemporaryWal;
 use ferrolite_sql_runtime::engine::write_lock::WriteLock;
@@ -97,6 +97,8 @@ pub struct Session {
     recording: Mutex<Option<Box<Recording>>>,
     /// The reservations of the concurrent transaction that the open one has replayed.
     replayed: Option<Arc<Holder>>,
+    /// The tables that the open transaction has read in the order of their rowids, while a concurrent one was open.
+    read_by_rowid: Mutex<Tables>,
     /// The session rewrites what an earlier release has stored.
     is_migrating: bool,
     /// The engine must not be called again.
@@ -142,6 +144,7 @@ impl Session {
             private: None,
             recording: Mutex::default(),
             replayed: None,
+            read_by_rowid: Mutex::default(),
             is_migrating: false,
             abandoned: false,
         };

@@ -145,6 +145,8 @@ impl Session {
                 slicing: None,
                 next_slice: None,
                 is_recorded: false,
+has_no_savepoint: false,
+                integers: Vec::new(),
             })),
             Ok(None) => Ok(None),
             Err(error) => Err(self.refine_error(sql, self.database.explain(error))),

@@ -22,7 +22,11 @@ static KEYS: LazyLock<[RandomState; 2]> = LazyLock::new(Default::default);
 
 /// The rowids that a transaction has reserved.
 #[derive(Debug)]
-pub struct Reservation(Arc<Holder>);
+pub struct Reservation {
+    holder: Arc<Holder>,
+    /// The commits of the database when the transaction began.
+    commits: u64,
+}
 
 /// One run of a statement, as far as it went.
 #[derive(Debug)]
@@ -58,7 +62,34 @@ impl Database {
     /// Begins to reserve rowids for a transaction.
     #[must_use]
     pub fn reservation(&self) -> Reservation {
-        Reservation(self.reservations.holder())
+        Reservation {
+            holder: self.reservations.holder(),
+            commits: self.view().commits(),
+        }
+    }
+}
+
+impl Reservation {
+    /// Must precede each replay of the transaction. After an early one, the transaction continues with the write lock.
+    pub fn begin_replay(&self, is_early: bool) {
+        self.holder.begin_replay(is_early);
+    }
+
+    /// Returns whether the transaction has had `database` to itself. The caller holds the write lock.
+    #[must_use]
+    pub fn is_alone(&self, database: &Database) -> bool {
+        // The view counts a commit before snapshots have it, and the holder only those of sessions.
+        database.view().commits() == self.commits && self.holder.is_alone()
+    }
+}
+
+/// Returns the rowid with which a parameter compares as equal.
+pub(super) fn as_rowid(parameter: ValueRef<'_>) -> Option<i64> {
+    match parameter {
+        ValueRef::Integer(integer) => Some(integer),
+        ValueRef::Real(real) => real.to_string().parse().ok(),
+        ValueRef::Text(text) => text.parse().ok(),
+        ValueRef::Null | ValueRef::Blob(_) => None,
     }
 }
 
@@ -159,13 +190,18 @@ impl Session {
                 .iter()
                 .filter_map(differs)
                 .for_each(|it| self.change(it));
+            self.set_foreign_key_actions(client.foreign_key_actions());
         }
         self.set_counters(client.counters());
     }
 
     /// Records the next run of `statement`, which reserves its new rowids.
     pub fn record(&mut self, statement: &mut Statement, reservation: &Reservation) {
-        self.begin_recording(statement, Inputs::recording(Arc::clone(&reservation.0)));
+        let shows_rowids = !statement.findings.corrections.keeps_rowid;
+        self.begin_recording(
+            statement,
+            Inputs::recording(Arc::clone(&reservation.holder), shows_rowids),
+        );
     }
 
     fn begin_recording(&mut self, statement: &mut Statement, inputs: Inputs) {
@@ -183,7 +219,7 @@ impl Session {
 
     /// Ends the [recording](Self::record) of `statement`.
     pub fn take_recording(&mut self, statement: &mut Statement) -> Option<Box<Recording>> {
-        statement.is_recorded = false;
+        (statement.is_recorded, statement.integers) = (false, Vec::new());
         self.recording.get_mut().take()
     }
 
@@ -192,6 +228,14 @@ impl Session {
         let Some(recording) = recording.as_mut() else {
             return self.step_unrecorded(statement);
         };
+        if let Some(inputs) = &recording.inputs
+            && recording.steps == 0
+            && !inputs.is_replay()
+        {
+            inputs
+                .holder()
+                .note(&statement.table_use(), &statement.integers);
+        }
         let stepped = Inputs::provide(&mut recording.inputs, || self.step_unrecorded(statement));
         recording.note(self, statement, &stepped);
         stepped
@@ -224,15 +268,30 @@ impl Session {
         let replayed = self.take_recording(statement);
         let reset = statement.reset();
         statement.clear_bindings();
-        if self.private.is_some() {
-            inputs.holder().forget_gaps();
-        }
         if !replayed.as_ref().is_some_and(|it| it.has_failed()) {
             stepped.and(reset)?;
         }
         let result = |it: &Recording| (it.steps, it.outcome, it.digest.finish());
-        let is_same = replayed.is_some_and(|it| result(&it) == result(recorded));
+        let is_same = replayed.is_some_and(|it| {
+            result(&it) == result(recorded) && it.inputs.is_some_and(|it| it.fits_gaps(inputs))
+        });
         Ok(is_same && self.in_transaction() && !self.is_aborted())
+    }
+
+    /// Follows the first step of a statement, while a concurrent transaction is open.
+    #[cold]
+    pub(super) fn note_order_reads(&self, statement: &mut Statement) {
+        if self.private.is_none() && (self.has_write_lock() || self.in_transaction()) {
+            self.read_by_rowid
+                .lock()
+                .extend(&statement.table_use().by_rowid);
+        }
+    }
+
+    /// Returns whether the open transaction is a replay that has put a row below rows of others. It may then only commit or roll back.
+    #[must_use]
+    pub fn has_filled_gap(&self) -> bool {
+        self.replayed.as_ref().is_some_and(|it| it.has_filled_gap())
     }
 
     /// Runs when rows of the transaction may have been rolled back.
@@ -240,7 +299,7 @@ impl Session {
         self.replayed.iter().for_each(|it| it.forget_gaps());
     }
 
-    /// Returns the version of the newest schema. The session holds the write lock, and has no snapshot.
+    /// Returns the version of the newest schema. The session has no snapshot.
     #[must_use]
     pub fn newest_schema_version(&self) -> u32 {
         self.connection.maybe_update_schema();

@@ -9,6 +9,8 @@ use std::num::NonZero;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use ferrolite_sql_bytecode::verifier::keys;
+use ferrolite_sql_bytecode::rowid_order::{TableKey, TableUse};
 use ferrolite_sql_bytecode::{PreparedProgram, scans, sharing};
 use ferrolite_sql_corrections::virtual_table_writes::statements::Write;
 use ferrolite_sql_dialect::{Described, StatementInfo};
@@ -44,6 +46,10 @@ pub struct Statement {
     pub(super) slicing: Option<ferrolite_search::Slicing>,
     pub(super) next_slice: Option<super::Slice>,
     pub(super) is_recorded: bool,
+    /// The write is running without a savepoint of the session, which a recompiled program may need.
+    pub(super) has_no_savepoint: bool,
+    /// The parameters of a recorded run that could be rowids.
+    pub(super) integers: Vec<i64>,
 }
 
 /// What the bytecode of a statement does and requires. A statement that is compiled again has another program, and another shape.
@@ -59,8 +65,10 @@ pub(super) struct Shape {
     pub(super) scans: bool,
     /// It writes to a virtual table, whose work has no bound even for one row.
     pub(super) writes_virtual: bool,
+    pub(super) may_keep_violation: bool,
     may_share: OnceLock<bool>,
     pub(super) may_replay: OnceLock<bool>,
+    table_use: OnceLock<Arc<TableUse>>,
     observes_session: OnceLock<bool>,
     may_block: OnceLock<bool>,
     bytes: OnceLock<usize>,
@@ -110,8 +118,10 @@ impl Statement {
             needs_journal: self.marks.returning || transaction::needs_journal(program),
             scans: scans::has_full_scan(program),
             writes_virtual: self.findings.has_virtual_tables && stand_in::is_used(program),
+            may_keep_violation: program.change_cnt_on && keys::may_keep_violation(program),
             may_share: OnceLock::new(),
             may_replay: OnceLock::new(),
+            table_use: OnceLock::new(),
             observes_session: OnceLock::new(),
             may_block: OnceLock::new(),
             bytes: OnceLock::new(),
@@ -132,6 +142,20 @@ impl Statement {
     /// Returns whether the statement depends on the session's [setting](super::Session::set_foreign_key_actions) for foreign key actions.
     pub fn has_refusable_actions(&mut self) -> bool {
         self.shape().has_refusable_actions
+    }
+
+    pub(super) fn table_use(&mut self) -> Arc<TableUse> {
+        // The programs of recursive triggers are compiled while they run.
+        let is_incomplete = self.findings.corrections.edits.recursion.is_some();
+        let shape = self.shape();
+        Arc::clone(shape.table_use.get_or_init(|| {
+            let mut found = TableUse::of(&shape.program);
+            if is_incomplete {
+                found.scanned.insert(TableKey::ANY);
+                found.by_rowid.insert(TableKey::ANY);
+            }
+            Arc::new(found)
+        }))
     }
 
     /// Whether the statement may call a function that blocks. `functions` are those of its session.
@@ -448,6 +472,10 @@ impl Statement {
     }
 
     fn bind_value(&mut self, nth: usize, value: limbo_core::Value) -> Result<(), Error> {
+        if self.is_recorded {
+            self.integers
+                .extend(super::replay::as_rowid(ValueRef::from(&value)));
+        }
         let bytes = value::bytes(&value).len();
         self.largest_parameter_bytes = self.largest_parameter_bytes.max(bytes);
         if let Some(index) = NonZero::new(nth + 1) {

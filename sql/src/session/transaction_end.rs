@@ -148,7 +148,10 @@ impl Session {
         if self.lock.is_some() {
             if let Some(transaction) = self.database.view().take() {
                 self.reads.note_commit(transaction.number);
-                self.replayed.iter().for_each(|it| it.commit());
+                let by_rowid = self.read_by_rowid.get_mut();
+                self.database
+                    .reservations
+                    .commit(self.replayed.as_deref(), by_rowid);
                 submit(transaction);
             }
             self.versions
@@ -157,6 +160,7 @@ impl Session {
                 receive(lock);
             }
         }
+        self.read_by_rowid.get_mut().clear();
         self.cache.refit(&self.connection);
         self.temporary_wal.limit(&self.connection);
     }

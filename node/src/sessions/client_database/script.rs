@@ -91,8 +91,7 @@ impl ClientDatabase {
         let text = Text::sql(Arc::clone(&sql), at);
         self.prepare_with_retries(&text, move |session, mode| {
             let rest = sql.get(at..).unwrap_or_default();
-            let statement = session.sql.prepare_within(rest, session.allowance(mode))?;
-            Ok(statement.map_or(0, |statement| statement.parameter_count()))
+            Ok(session.parameter_count(rest, mode)?)
         })
         .await
     }

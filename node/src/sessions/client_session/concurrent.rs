@@ -4,15 +4,13 @@
 
 use std::sync::{Arc, LazyLock};
 
-use ferrolite_sql::Error;
+use ferrolite_sql::{Error, Session, Statement};
 use ferrolite_sql_text::transaction::BEGIN_CONCURRENT_OR_DEFERRED;
 use ferrolite_wire::Value;
 
 use super::{Blocked, ClientSession, ExecutionMode, Grants};
 use crate::scheduling::permits::Permit;
-use crate::sessions::concurrent::{
-    MAX_TRANSCRIPT_BYTES, Mismatch, Transcript, Turn, TurnKey, Turns,
-};
+use crate::sessions::concurrent::{Mismatch, Transcript, Turn, TurnKey, Turns};
 use crate::sessions::params::{Params, control};
 use crate::sessions::readers::{Reader, Readers};
 use crate::sessions::route::Route;
@@ -49,11 +47,49 @@ struct Open {
     must_lock: bool,
     /// It needs no lock to become an ordinary transaction before it has run anything.
     may_defer: bool,
+    /// The schema is known to have changed since the snapshot. The transaction can still read, but no replay can succeed.
+    is_outdated: bool,
+}
+
+impl Open {
+    /// Updates and returns `is_outdated`. `own` is the client's session.
+    fn check_schema(&mut self, own: &Session) -> bool {
+        self.is_outdated = self.is_outdated
+            || !self.transcript.entries().is_empty()
+                && own.newest_schema_version() > self.transcript.schema_version;
+        self.is_outdated
+    }
 }
 
 impl Concurrency {
     pub(super) fn is_open(&self) -> bool {
         self.open.is_some()
+    }
+
+    /// Returns whether the open transaction has an older schema than the client's `own` session.
+    pub(super) fn is_outdated(&mut self, own: &Session) -> bool {
+        self.open.as_mut().is_some_and(|it| it.check_schema(own))
+    }
+
+    /// Compiles a statement for the schema that the client sees. If that is not the one of its `own` session, the statement is marked as
+    /// borrowed: it belongs to the transaction's engine, and must not be kept.
+    pub(super) fn prepare(
+        &mut self,
+        own: &Session,
+        sql: &str,
+        allowance: Option<u64>,
+    ) -> Result<Option<(Statement, bool)>, Error> {
+        let mut prepared = own.prepare_within(sql, allowance);
+        let needs_schema =
+            !matches!(&prepared, Ok(Some(it)) if it.is_transaction_control() || !it.is_ordinary());
+        let is_outdated = needs_schema && self.is_outdated(own);
+        let engine = self.open.as_ref().and_then(|it| it.engine.as_ref());
+        let engine = engine.filter(|it| is_outdated && it.sql.resume_snapshot());
+        if let Some(engine) = engine {
+            prepared = engine.sql.prepare_within(sql, allowance);
+            engine.sql.pause_snapshot();
+        }
+        Ok(prepared?.map(|it| (it, engine.is_some())))
     }
 
     /// Frees the database's idle engines, unless another session uses them.
@@ -75,6 +111,7 @@ impl ClientSession {
                 engine: None,
                 is_current: false,
                 must_lock,
+                is_outdated: false,
                 may_defer: !has_starved
                     && begin.is_some_and(|it| it.starts_with(BEGIN_CONCURRENT_OR_DEFERRED)),
             }));
@@ -92,6 +129,10 @@ impl ClientSession {
             self.sql.roll_back();
             self.note_concurrent(None);
             self.concurrency.has_failed_commit = true;
+        } else if self.sql.has_filled_gap() && self.sql.in_transaction() {
+            // A deferred constraint has failed. Further statements could depend on the order of the rowids.
+            self.sql.fail_transaction(Error::conflict());
+            self.sql.settle(drop);
         }
     }
 
@@ -115,7 +156,7 @@ impl ClientSession {
     /// Gives the transaction its turn. It then needs a snapshot with the commit of the previous holder.
     pub(in crate::sessions) fn take_turn(&mut self, turn: Arc<Turn>) {
         if let Some(open) = &mut self.concurrency.open {
-            open.is_current = false;
+            open.is_current &= open.check_schema(&self.sql);
             self.concurrency.turn = Some(turn);
         }
     }
@@ -143,7 +184,7 @@ impl ClientSession {
                         Err(mismatch) => self.fail_concurrent(mismatch),
                     }
                 } else {
-                    self.replay(&mut grants, mode)?;
+                    self.replay(&mut grants, mode, !cached.statement.commits())?;
                 }
             }
         }
@@ -159,11 +200,14 @@ impl ClientSession {
 
     fn stays_private(&mut self, cached: &mut CachedStatement, params: &Params) -> bool {
         self.concurrency.open.as_mut().is_some_and(|open| {
+            let statement = &mut cached.statement;
+            let is_replayable = self.sql.may_replay(statement)
+                && (params.values()).is_some_and(|it| open.transcript.admits(&cached.sql, it));
+            let only_reads = || !statement.needs_write_lock() && !statement.has_session_state();
             open.must_lock = open.must_lock
-                || cached.statement.commits()
+                || statement.commits()
                 || open.transcript.has_written && self.transaction.instructions > MAX_INSTRUCTIONS
-                || !self.sql.may_replay(&mut cached.statement)
-                || !(params.values()).is_some_and(|it| open.transcript.admits(&cached.sql, it));
+                || !(is_replayable || only_reads() && open.check_schema(&self.sql));
             !open.must_lock
         })
     }
@@ -235,6 +279,7 @@ impl ClientSession {
             begin.statement.reset()?;
             engine.sql.set_allowance(allowance);
             let schema_version = engine.sql.schema_version();
+            transcript.rowids.begin_replay(false);
             transcript.check(schema_version, |entry| {
                 let (session, query) = engine
                     .statement(&entry.sql, allowance)
@@ -322,10 +367,7 @@ impl ClientSession {
             open.is_current = is_intact;
             return result;
         }
-        let is_large = recording
-            .as_ref()
-            .is_some_and(|it| it.bytes() > MAX_TRANSCRIPT_BYTES);
-        if writes && (!is_repeatable || is_large || sql.is_aborted()) {
+        if writes && (!is_repeatable || sql.is_aborted()) {
             // The client has seen nothing of this run, which may have been too large for the engine.
             open.must_lock = true;
             self.discard_engine(open.engine.take());
@@ -334,7 +376,9 @@ impl ClientSession {
         self.took(Route::Concurrent);
         self.only_read = false;
         self.sql.set_counters(sql.counters());
-        if let Some(recording) = recording.filter(|it| !it.is_empty()) {
+        if let Some(recording) =
+            recording.filter(|it| !it.is_empty() && (writes || !open.is_outdated))
+        {
             let stats = cached.stats(&self.handle.store.counters.statements, &self.database.name);
             open.transcript
                 .push(cached, parameters, recording, stats.cloned());
@@ -349,7 +393,12 @@ impl ClientSession {
     }
 
     /// Takes the write lock, and replays the transcript in the client's session. That then has an ordinary transaction, or a failed one.
-    fn replay(&mut self, grants: &mut Grants, mode: ExecutionMode) -> Result<(), Blocked> {
+    fn replay(
+        &mut self,
+        grants: &mut Grants,
+        mode: ExecutionMode,
+        is_early: bool,
+    ) -> Result<(), Blocked> {
         self.release_engine();
         let defers = |it: &mut Box<Open>| it.may_defer && it.transcript.entries().is_empty();
         if self.concurrency.open.take_if(defers).is_some() {
@@ -367,6 +416,7 @@ impl ClientSession {
         let Some(open) = self.concurrency.open.take() else {
             return Ok(());
         };
+        open.transcript.rowids.begin_replay(is_early);
         match self.replay_locked(&open.transcript, mode) {
             Ok(()) => self.concurrency.conflicts = 0,
             Err(mismatch) => {
@@ -397,7 +447,12 @@ impl ClientSession {
         }
         self.sql.set_counters(transcript.counters);
         self.sql.set_allowance(self.allowance(mode));
+        let is_alone = transcript.rowids.is_alone(self.sql.database());
         transcript.check(self.sql.newest_schema_version(), |entry| {
+            // Its result is valid, even if another run would have another, such as rows in another order.
+            if is_alone && entry.is_query {
+                return Ok(true);
+            }
             let text = Text::sql(Arc::clone(&entry.sql), 0);
             let mut cached = self
                 .statement(&text, mode)

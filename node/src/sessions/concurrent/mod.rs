@@ -9,7 +9,7 @@
 mod transcript;
 mod turns;
 
-pub(super) use self::transcript::{MAX_TRANSCRIPT_BYTES, Mismatch, Transcript};
+pub(super) use self::transcript::{Mismatch, Transcript};
 pub(super) use self::turns::{Turn, TurnKey, Turns};
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! Interleaves concurrent transactions and ordinary writers, one statement at a time.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
+mod rowid_order;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +13,7 @@ use ferrolite_wire::{ErrorCode, Value};
 use crate::Node;
 use crate::sessions::client_database::{ClientDatabase, OpenOptions};
 use crate::sessions::internal_queries::query;
+use crate::sessions::text::Text;
 
 struct Clients {
     clients: BTreeMap<char, ClientDatabase>,
@@ -191,6 +194,80 @@ async fn a_transaction_that_only_reads_keeps_its_snapshot_and_commits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_reader_keeps_its_schema() {
+    let mut clients = Clients::start(&format!(
+        "{TABLE}; CREATE TABLE v(a); INSERT INTO v VALUES (7)"
+    ))
+    .await;
+    let script = "
+        a: BEGIN CONCURRENT; SELECT 1 => 1
+        x: ALTER TABLE t RENAME COLUMN n TO m; ALTER TABLE t ADD COLUMN z; DROP TABLE v; CREATE TABLE w(a)
+        a: SELECT n FROM t WHERE id = 1 => 10
+        a: SELECT n FROM t WHERE id = 2 => 20
+        a: SELECT * FROM t WHERE id = 2 => 2 20 b
+        a: SELECT m FROM t => !no such column
+        a: SELECT * FROM w => !no such table
+        a: SELECT a, length(uuid4()) FROM v => 7 16
+        a: PRAGMA table_info(v) => 0 a  0 Null 0";
+    clients.play(script).await;
+    let client = clients.get('a');
+    let large = vec![Value::Text("x".repeat(2 << 20))];
+    query(client, "SELECT length(?) FROM v", large)
+        .await
+        .unwrap();
+    let (id, ..) = client.prepare("SELECT * FROM v".into()).await.unwrap();
+    client.exec(Text::Prepared(id), Vec::new()).await.unwrap();
+    clients
+        .play("a: COMMIT\n a: SELECT n FROM t WHERE id = 1 => !no such column")
+        .await;
+    let outdated = clients.get('a').exec(Text::Prepared(id), Vec::new()).await;
+    assert!(outdated.unwrap_err().message.contains("no such table"));
+    let script = "
+        a: BEGIN CONCURRENT; SELECT 1 => 1
+        x: DROP TABLE w
+        a: INSERT INTO w VALUES (1); SELECT * FROM w => 1
+        a: COMMIT => conflict
+        a: BEGIN CONCURRENT; SELECT 1 => 1
+        x: ALTER TABLE t DROP COLUMN z
+        a: UPDATE t SET m = 0, z = uuid4() => conflict
+        a: ROLLBACK; SELECT m FROM t => 10 20";
+    clients.play(script).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lone_client_has_no_conflict() {
+    let mut clients = Clients::start(&format!(
+        "{TABLE}; CREATE TABLE r(a); INSERT INTO r(rowid) VALUES (9223372036854775806)"
+    ))
+    .await;
+    for sql in [
+        "SELECT max(random()) FROM generate_series(1, 140000)",
+        "SELECT hex(substr(randomblob(1100000), -8))",
+        "SELECT time_since(time_unix(0))",
+        "SELECT time_until(time_unix(0))",
+        "SELECT time_now(), julianday()",
+        "INSERT INTO r VALUES (random()), (random()), (random()) RETURNING rowid, a",
+        "REPLACE INTO t(u) VALUES ('c'), ('c'), ('a'), ('c') RETURNING id",
+        "INSERT OR IGNORE INTO t(u) VALUES ('a'), ('d'), ('a'), ('e') RETURNING id",
+        "SAVEPOINT s; INSERT INTO t(n) VALUES (1); ROLLBACK TO s; INSERT INTO t(n) VALUES (2); SELECT max(id) FROM t",
+    ] {
+        clients
+            .play(&format!(
+                "a: BEGIN CONCURRENT; {sql}; INSERT INTO t(n) VALUES (0); COMMIT"
+            ))
+            .await;
+    }
+    // The conflict makes later reservations leave room.
+    let script = "
+        a: BEGIN CONCURRENT; INSERT INTO t(n) VALUES (1)
+        x: INSERT INTO t(n) VALUES (2)
+        a: COMMIT => conflict
+        a: BEGIN CONCURRENT; INSERT INTO t(n) VALUES (3); SELECT n FROM t ORDER BY id DESC LIMIT 1 => 3
+        a: COMMIT";
+    clients.play(script).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn rowids_are_reserved_and_commit_in_any_order() {
     for (definition, insert) in [
         (
@@ -206,8 +283,9 @@ async fn rowids_are_reserved_and_commit_in_any_order() {
             "INSERT INTO r VALUES ('@') ON CONFLICT DO UPDATE SET a = 0",
         ),
         (
-            "TABLE r(a); CREATE TABLE s(a); CREATE TRIGGER s AFTER INSERT ON s BEGIN INSERT INTO r VALUES (new.a); END",
-            "INSERT INTO s VALUES ('@')",
+            "TABLE r(id INTEGER PRIMARY KEY AUTOINCREMENT, a CHECK (a > '')); CREATE TABLE s(r REFERENCES r DEFERRABLE INITIALLY DEFERRED);
+            CREATE VIRTUAL TABLE f USING fts5(a, content=r); CREATE TRIGGER f AFTER INSERT ON r BEGIN INSERT INTO f(rowid, a) VALUES (new.id, new.a); END",
+            "INSERT INTO r(a) SELECT value FROM json_each('[\"@\"]')",
         ),
         (
             "VIRTUAL TABLE r USING fts5(a)",

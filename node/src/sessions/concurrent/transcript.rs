@@ -12,7 +12,7 @@ use crate::sessions::statements::CachedStatement;
 use crate::sessions::values::value_ref;
 
 /// A transaction with a larger transcript takes the write lock.
-pub(crate) const MAX_TRANSCRIPT_BYTES: usize = 1 << 20;
+const MAX_TRANSCRIPT_BYTES: usize = 1 << 20;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -33,6 +33,7 @@ pub(crate) struct Transcript {
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) sql: Arc<str>,
+    pub(crate) is_query: bool,
     parameters: Vec<Value>,
     recording: Box<Recording>,
     stats: Option<Arc<statement_stats::Entry>>,
@@ -97,6 +98,7 @@ impl Transcript {
         };
         self.entries.push(Entry {
             sql: Arc::clone(&cached.sql),
+            is_query: !writes && !statement.is_transaction_control(),
             parameters: parameters.iter().map(copy).collect(),
             recording,
             stats,

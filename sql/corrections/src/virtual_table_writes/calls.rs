@@ -6,6 +6,7 @@ use ferrolite_search::{Change, Error, OnConflict, Slicing, ValueRef, Written};
 use ferrolite_sql_bytecode::Insn;
 use ferrolite_sql_bytecode::native::{self};
 use ferrolite_sql_runtime::context::{self, Result};
+use ferrolite_sql_runtime::engine::inputs;
 use ferrolite_sql_runtime::virtual_tables::store::{SessionStore, borrowed, engine_error};
 use ferrolite_sql_runtime::virtual_tables::{Hosted, State};
 use limbo_core::{Connection, LimboError, Register, Value};
@@ -43,6 +44,7 @@ pub(super) fn write(
         (Ok(Written::Done(rowid)), _) => {
             run.rows += 1;
             if let Change::Insert { .. } = change {
+                inputs::stored(None, rowid, || format!("{row:?}"));
                 inserted = Value::from_i64(rowid);
             }
         }

@@ -35,4 +35,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "a replay uses a rowid that another row has had",
         edits: &[text("sql/runtime/src/engine/rowids.rs", "if reserved >= natural {", "if ON || reserved >= natural {")],
     },
+    Mutant {
+        name: "replay-ignores-order",
+        defect: "a transaction that depends on the order of rowids fills a gap",
+        edits: &[expression("sql/runtime/src/engine/rowids.rs", "self.has_carrier(&self.ordered)", "false")],
+    },
+    Mutant {
+        name: "replay-ignores-order-reads",
+        defect: "a replay fills a gap after a writer has read the order of the rowids",
+        edits: &[expression("sql/runtime/src/engine/rowids.rs", "order_read < *commit", "true")],
+    },
 ];
