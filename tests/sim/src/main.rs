@@ -29,7 +29,7 @@ struct Arguments {
     /// So many simulations at the same time.
     #[arg(long, value_name = "N", default_value_t = 1)]
     jobs: usize,
-    /// What clients do, instead of what the seed says: bank, append, register, set, long-fork, monotonic, search, grammar or replay.
+    /// What clients do, instead of what the seed says: bank, append, register, set, long-fork, monotonic, search, grammar, replay or ledger.
     #[arg(long, value_name = "NAME")]
     workload: Option<Load>,
     /// Faults that are to come besides those that the seed says, such as suspension,log-rot.

@@ -220,6 +220,8 @@ pub enum Load {
     Grammar,
     /// Random SQL in transactions whose commit order is recorded. A standalone engine must return the same results.
     Replay,
+    /// Inserts, some of which depend on the order of rowids. A serial run must store the same. No seed selects it.
+    Ledger,
 }
 
 impl fmt::Display for Load {
@@ -228,6 +230,7 @@ impl fmt::Display for Load {
             Self::Workload(name) => name.fmt(f),
             Self::Grammar => f.write_str("grammar"),
             Self::Replay => f.write_str("replay"),
+            Self::Ledger => f.write_str("ledger"),
         }
     }
 }
@@ -239,10 +242,11 @@ impl std::str::FromStr for Load {
         match name {
             "grammar" => Ok(Self::Grammar),
             "replay" => Ok(Self::Replay),
+            "ledger" => Ok(Self::Ledger),
             other => other
                 .parse()
                 .map(Self::Workload)
-                .map_err(|why: String| format!("{why}, grammar, replay")),
+                .map_err(|why: String| format!("{why}, grammar, replay, ledger")),
         }
     }
 }

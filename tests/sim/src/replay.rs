@@ -5,6 +5,8 @@
 //! from its BEGIN IMMEDIATE, so the order of these rows is the commit order. A standalone engine then runs the same
 //! statements in that order, and must return the same result for each.
 
+pub(crate) mod ledger;
+
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;

@@ -16,7 +16,7 @@ use crate::faults;
 use crate::network::deliver_frames;
 use crate::plan::{Fault, Load, Plan};
 use crate::random_sql;
-use crate::replay::Replay;
+use crate::replay::{Replay, ledger};
 use crate::trace::Line;
 use crate::world::{Counts, World};
 
@@ -111,6 +111,7 @@ enum Running {
     Workload(Scenario),
     RandomSql,
     Replay(Replay),
+    Ledger,
 }
 
 async fn simulate(plan: Plan, options: RunOptions) -> Report {
@@ -125,6 +126,7 @@ async fn simulate(plan: Plan, options: RunOptions) -> Report {
                 Load::Workload(name) => Running::Workload(Scenario::new(*name)),
                 Load::Grammar => Running::RandomSql,
                 Load::Replay => Running::Replay(Replay::default()),
+                Load::Ledger => Running::Ledger,
             })
             .collect(),
     );
@@ -132,6 +134,7 @@ async fn simulate(plan: Plan, options: RunOptions) -> Report {
         checks::retry(&world, "setting up", async |_, connection| match load {
             Running::Workload(scenario) => scenario.setup(connection).await,
             Running::Replay(replay) => replay.setup(connection).await,
+            Running::Ledger => ledger::setup(connection).await,
             Running::RandomSql => Ok(()),
         })
         .await;
@@ -163,6 +166,7 @@ async fn simulate(plan: Plan, options: RunOptions) -> Report {
                     }
                     Some(Running::Replay(replay)) => replay.client(world, number).await,
                     Some(Running::RandomSql) => random_sql::client(world, number).await,
+                    Some(Running::Ledger) => ledger::client(world, number).await,
                     None => {}
                 }
             }));
@@ -264,6 +268,16 @@ async fn check_results(world: &Rc<World>, loads: &[Running], with_sqlite: bool) 
                 match replay.check(&order) {
                     Ok(transactions) => world.counts.borrow_mut().checked += transactions,
                     Err(why) => world.fail(why),
+                }
+            }
+            Running::Ledger => {
+                let read = checks::retry(world, "reading at the end", async |_, connection| {
+                    ledger::read(connection).await
+                });
+                match read.await.map(|it| ledger::check(&it, with_sqlite)) {
+                    Some(Ok(transactions)) => world.counts.borrow_mut().checked += transactions,
+                    Some(Err(why)) => world.fail(format!("ledger: {why}")),
+                    None => return,
                 }
             }
             Running::RandomSql => {}

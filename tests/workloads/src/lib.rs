@@ -45,6 +45,7 @@ pub mod check;
 pub mod connection;
 pub mod grammar;
 pub mod history;
+pub mod ledger;
 #[cfg(test)]
 mod model;
 pub mod transaction;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use fastrand::Rng;
 use ferrolite_client::{Client as Admin, TransactionMode};
 use ferrolite_harness::{Cluster, Node, Program, Result, WAIT_TIMEOUT, eventually};
-use ferrolite_workloads::{FINISH, Outcome};
+use ferrolite_workloads::{FINISH, Outcome, ledger};
 
 use crate::adapter::Adapter;
 use crate::check::{Checker, calls_of, missing_progress};
@@ -95,6 +95,10 @@ pub async fn run(options: &Options) -> Result<bool> {
     checks.add("no node panics", find_panic(&cluster));
     load.history
         .with(|operations| check_history(&mut checks, &options.clients, operations));
+    checks.add(
+        "the ledger equals a serial run in SQLite",
+        check_ledger(&admin).await,
+    );
     drop(cluster);
     match checks.failed {
         0 => fs::remove_dir_all(&root)?,
@@ -199,6 +203,15 @@ async fn read_final_state(cluster: &mut Cluster, admin: &Admin, load: &Load) -> 
     load.history
         .complete(invocation, call, Outcome::Ok(values), load.now());
     Ok(())
+}
+
+async fn check_ledger(admin: &Admin) -> Result<()> {
+    let sql = format!("SELECT ({}), ({})", ledger::ORDER, ledger::CONTENTS);
+    let (order, stored): (String, String) = admin.query_one(&sql, ()).await?;
+    Ok(ledger::compare(
+        &stored,
+        &ledger::contents_in_sqlite(&order)?,
+    )?)
 }
 
 fn find_panic(cluster: &Cluster) -> Result<(), String> {

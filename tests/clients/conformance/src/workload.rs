@@ -8,6 +8,7 @@ use std::fmt;
 
 use fastrand::Rng;
 use ferrolite_workloads::check::bank::Accounts;
+use ferrolite_workloads::ledger;
 
 use crate::clients::{Client, Trait};
 use crate::protocol::{Cancel, Kind, Method, Statement};
@@ -40,7 +41,8 @@ pub(crate) fn schema() -> Vec<String> {
         )
     };
     let accounts = (0..ACCOUNTS.count).map(open);
-    tables.into_iter().chain(accounts).collect()
+    let ledger = ledger::SCHEMA.map(str::to_owned);
+    tables.into_iter().chain(accounts).chain(ledger).collect()
 }
 
 /// An element and its list.
@@ -66,6 +68,8 @@ pub(crate) enum Step {
         receipt: Append,
     },
     Balances,
+    /// The statements of the [`ledger`] transaction with this number.
+    Ledger(i64),
     /// A statement that fails, and with it the call.
     Violation,
     /// A statement that makes the commit fail.
@@ -124,6 +128,7 @@ impl Step {
                 let sql = "SELECT group_concat(balance, ' ') FROM (SELECT balance FROM account ORDER BY id)";
                 (Kind::Read, vec![sql.to_owned()])
             }
+            Self::Ledger(number) => (Kind::Write, ledger::statements(number)),
             Self::Violation => (Kind::Write, insert("INSERT", "NULL")),
             Self::DeferredViolation => (Kind::Write, insert("INSERT", "-1")),
             Self::IgnoredViolation => (Kind::Ignored, insert("INSERT", "NULL")),
@@ -246,6 +251,9 @@ impl Workload {
                 .collect(),
         };
         let is_interactive = !is_script && method != Method::Batch;
+        if let Some(append) = steps.iter().find_map(|step| step.append()) {
+            steps.insert(0, Step::Ledger(append.element));
+        }
         let mistake = match rng.u8(..20) {
             0 => Some(Step::Violation),
             1 => Some(Step::DeferredViolation),

@@ -340,6 +340,7 @@ fn concurrent_transactions_are_serializable() {
         "long-fork",
         "search",
         "grammar",
+        "ledger",
     ];
     let plan = |(seed, load): (u64, &&str)| Plan {
         faults: [
@@ -354,7 +355,7 @@ fn concurrent_transactions_are_serializable() {
         time: Duration::from_secs(4),
         ..Plan::draw(seed, Some(load.parse().unwrap()))
     };
-    let plans: Vec<_> = (1..=repetitions(6, 12))
+    let plans: Vec<_> = (1..=repetitions(7, 14))
         .zip(loads.iter().cycle())
         .map(plan)
         .collect();
