@@ -46,8 +46,7 @@ impl Session {
         self.cache.wake(&self.connection);
         self.savepoints.set_cache_pages(self.cache.pages());
         let _current = (self.enter(), self.client.enter_for_checks());
-        let _text =
-            invalid_text::Scope::enter(statement.computes_stored_values() && !self.is_migrating);
+        let _text = invalid_text::Scope::enter(statement.computes_values() && !self.is_migrating);
         let is_first = statement.inner.row().is_none();
         if is_first && !self.defers_savepoints(statement) {
             self.open_pending_savepoints()?;

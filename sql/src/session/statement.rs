@@ -214,8 +214,8 @@ impl Statement {
         }
     }
 
-    /// Whether the statement writes values or index keys that it computes, instead of rebuilding those that exist.
-    pub(super) fn computes_stored_values(&self) -> bool {
+    /// Whether the statement computes values or index keys, instead of rebuilding those that exist.
+    pub(super) fn computes_values(&self) -> bool {
         match self.kind {
             Kind::Insert | Kind::Change | Kind::Query => true,
             Kind::Other => Scanner::new(self.inner.get_sql())
