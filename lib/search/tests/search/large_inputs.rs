@@ -220,7 +220,7 @@ fn large_rows_announce_their_memory() {
     let tags = [
         Integer(0),
         Text("<mark>"),
-        Blob(&[0xff; 8]),
+        Blob(b"</mark>"),
         Text("…"),
         Integer(9),
     ];
