@@ -26,7 +26,7 @@ from typing import Any
 import apsw
 import causes
 import minimize
-from write_statements import SEQUENCES, Writes
+from write_statements import RUNAWAY, SEQUENCES, Writes
 
 Statement = dict[str, Any]
 Rows = list[str]
@@ -293,10 +293,11 @@ class Minimizer(minimize.Minimizer):
         return clauses + resolutions
 
     def is_determined(self, script: list[Statement]) -> bool:
-        """Whether SQLite compiles all statements. That spares the engine most attempts."""
+        """Whether SQLite compiles and finishes all statements. That spares the engine most attempts."""
         with contextlib.closing(Sqlite()) as database:
+            database.set_progress_handler(lambda: True, RUNAWAY)
             errors = (database.write(statement)[0] or "" for statement in script)
-            return not any(re.search("no such|no column|syntax|values|mismatch -|does not match", error) for error in errors)
+            return not any(re.search("interrupted|too many levels|no such|no column|syntax|values|mismatch -|does not match", error) for error in errors)
 
 
 def effective(history: list[Statement]) -> list[Statement]:

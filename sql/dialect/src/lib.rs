@@ -172,6 +172,16 @@ pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &Statement
     temporary_reload::undoable(refused_actions::edit(statement, actions)?)
 }
 
+/// Prepares a write of the session itself. Its text bypasses the rules, but its program is edited like a client's.
+pub fn prepare_own_write(client: &SessionContext, sql: &str) -> Result<limbo_core::Statement> {
+    let _respelled = Respelled::new(client)?;
+    let info = StatementInfo {
+        has_virtual_tables: true,
+        ..StatementInfo::default()
+    };
+    finish(client, client.connection.prepare(sql)?, &info)
+}
+
 /// Runs the rules on programs, and adds the function guards and the choice of rowids.
 fn adjust<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo) -> Result<S> {
     let statement = programs::adjust(statement, info, client.trace.get())?;

@@ -9,8 +9,6 @@
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::{Insn, programs};
-use ferrolite_sql_corrections::virtual_table_writes::flushing;
-use ferrolite_sql_corrections::workarounds::canonical_names::Respelled;
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::settings;
@@ -155,8 +153,7 @@ impl Session {
                 "main"
             };
             let delete = format!("DELETE FROM {database}.{}", literal::identifier(table));
-            let delete = Respelled::new(&*self.client)
-                .and_then(|_respelled| flushing::prepare_internal(&self.connection, &delete));
+            let delete = dialect::prepare_own_write(&self.client, &delete);
             let delete = match self.foreign_key_actions() {
                 ForeignKeyActions::Run => delete,
                 _ => delete.and_then(|it| refused_actions::edit(it, ForeignKeyActions::Refuse)),

@@ -2,10 +2,9 @@
 
 use ferrolite_sql_runtime::rule::Rule;
 use ferrolite_sql_runtime::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
-use ferrolite_sql_schema::foreign_keys::parent_affinity;
 use ferrolite_sql_schema::foreign_keys::{
     action_order, action_transactions, child_index, deleted_child, ignored_violations,
-    restrict_code, returning, returning_before_actions,
+    parent_affinity, restrict_code, returning, returning_before_actions, upsert_keys,
 };
 use ferrolite_sql_schema::{null_rowid_alias, vector_index, without_rowid};
 use ferrolite_sql_syntax::stage::compiled::PROGRAM_ROUNDS;
@@ -146,6 +145,12 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         kind: ForeignKeys,
         applies: |it| it.features.deferred_counter && it.writes(deleted_child::applies),
         apply: |it| it.correct(deleted_child::edit),
+    },
+    Rule {
+        name: "upsert_keys",
+        kind: ForeignKeys,
+        applies: |it| it.features.calls && it.writes(upsert_keys::applies),
+        apply: |it| it.correct(upsert_keys::edit),
     },
     // Before the next rule: it tells the actions apart by the engine's order.
     Rule {

@@ -16,10 +16,10 @@ use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram};
 use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::virtual_tables::{self, State, stand_in, state};
-use limbo_core::{Connection, QueryMode, Statement, TEMP_DB_ID, Value};
+use limbo_core::{Connection, QueryMode, TEMP_DB_ID, Value};
 use turso_parser::ast::ResolveType;
 
-use super::{calls, rows};
+use super::calls;
 
 /// Adds the flushes to a statement whose triggers are complete.
 pub fn add<S: Handle>(statement: S) -> Result<S> {
@@ -38,19 +38,6 @@ pub fn add<S: Handle>(statement: S) -> Result<S> {
         }
         Ok(shared)
     })
-}
-
-/// Prepares a statement that bypasses the rules, but whose triggers may write to virtual tables.
-pub fn prepare_internal(connection: &Arc<Connection>, sql: &str) -> Result<Statement> {
-    add(programs::with_program(
-        connection.prepare(sql)?,
-        |mut program| {
-            programs::edit_all(&mut program, &mut |one| {
-                rows::edit(one, connection)?.require(&"the writer of virtual tables")
-            })?;
-            Ok(program)
-        },
-    )?)
 }
 
 /// Returns whether an error may end a program and keep its changes so far.

@@ -24,6 +24,7 @@ pub mod returning;
 pub mod returning_before_actions;
 pub mod self_referencing;
 mod trigger_text;
+pub mod upsert_keys;
 
 use std::sync::Arc;
 

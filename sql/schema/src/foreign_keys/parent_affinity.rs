@@ -144,6 +144,7 @@ pub fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     let mut triggers = deferred_violations::triggers(schema)?;
     triggers.extend(own_old_key::triggers(schema)?);
     triggers.extend(quoted_names::triggers(schema)?);
+    triggers.extend(super::upsert_keys::triggers(schema)?);
     for key in keys(schema, None) {
         let update = trigger_text::update_of_parent(&key.resolved);
         let changed = trigger_text::parent_changes(&key.resolved);
