@@ -52,3 +52,14 @@ INSERT INTO t(a, b) VALUES (1, 2) ON CONFLICT DO UPDATE SET n = n + 1; SELECT * 
 -- @ an UPDATE whose condition no index serves visits the rows in rowid order
 CREATE TABLE t(a UNIQUE, b UNIQUE); INSERT INTO t VALUES (3, 1), (2, 2), (1, 3);
 UPDATE OR IGNORE t SET b = 0 WHERE a <> 9; SELECT * FROM t;
+-- @ a child that a trigger adds to a new parent resolves no other violation
+PRAGMA foreign_keys = ON; CREATE TABLE person(id INTEGER PRIMARY KEY);
+CREATE TABLE profile(person INT REFERENCES person DEFERRABLE INITIALLY DEFERRED);
+CREATE TRIGGER g AFTER INSERT ON person BEGIN INSERT INTO profile VALUES (NEW.id); END;
+BEGIN; INSERT INTO profile VALUES (9); INSERT INTO person VALUES (1); COMMIT; ROLLBACK; SELECT * FROM profile;
+INSERT INTO person VALUES (2); SELECT * FROM profile;
+CREATE TRIGGER h AFTER INSERT ON person BEGIN INSERT INTO profile VALUES (8); END;
+INSERT INTO person VALUES (3); SELECT * FROM profile;
+-- @ a row cannot refer to the key that it gives up, with another type
+PRAGMA foreign_keys = ON; CREATE TABLE tree(id INT PRIMARY KEY, up TEXT REFERENCES tree); INSERT INTO tree VALUES (2, NULL);
+UPDATE tree SET id = 1, up = id; SELECT * FROM tree;

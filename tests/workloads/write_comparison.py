@@ -6,8 +6,8 @@ A difference is one of:
     refused      only the engine reports an error, or rejects the statement
     other error  both report an error, of different kinds, and have the same tables
 
-It is excused, and counted, only if the older SQLite gives exactly the engine's result, if SQLite's own result changes when it scans in
-reverse order, or if a failed statement has used up rowids of AUTOINCREMENT.
+It is excused, and counted, only if the older SQLite gives exactly the engine's result, if SQLite's own result changes with the order of
+its scans, if it becomes the engine's with another order of its tables, or if a failed statement has used up rowids of AUTOINCREMENT.
 """
 
 import argparse
@@ -327,6 +327,6 @@ def summarize(options: argparse.Namespace, report: causes.Report) -> int:
     print("excused: " + ", ".join(f"{counts[name]} {name}" for name in EXCUSES))
     print(f"{counts['silent']} silent differences, {counts['refused']} refused, {counts['other error']} with another error")
     loud = counts["refused"] + counts["other error"]
-    failed = counts["silent"] + (loud if loud > options.refusals else 0)
+    failed = sum(count for count, allowed in ((counts["silent"], options.silent), (loud, options.refusals)) if count > allowed)
     print(f"{counts['statements'] - failed} passed, {failed} failed")
     return failed

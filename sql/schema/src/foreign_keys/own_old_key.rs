@@ -29,10 +29,19 @@ pub(super) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
 fn trigger(key: &ResolvedKey) -> Result<Trigger> {
     let (name, table) = (trigger_text::name(key, "own"), &key.child_table.name);
     let event = format!("AFTER {}", update_of_parent(key));
-    let refers = list(key, " AND ", |child, it| format!("OLD.{it} = NEW.{child}"));
-    let when = format!("({}) AND {refers} AND {ENFORCED}()", parent_changes(key));
-    let sets = list(key, ", ", |child, _| format!("{child} = {child}"));
     let quoted = literal::identifier(table);
+    // OLD has no affinity, so the two may differ in type. The search for the parent makes the test exact.
+    let refers = list(key, " AND ", |child, it| {
+        format!("(OLD.{it} = NEW.{child} OR OLD.{it} + 0 = NEW.{child} + 0)")
+    });
+    let same = list(key, " AND ", |child, it| {
+        format!("parent.{it} = +NEW.{child}")
+    });
+    let when = format!(
+        "({}) AND {refers} AND {ENFORCED}() AND NOT EXISTS (SELECT 1 FROM {quoted} AS parent WHERE {same})",
+        parent_changes(key)
+    );
+    let sets = list(key, ", ", |child, _| format!("{child} = {child}"));
     let rowid = trigger_text::rowid(&key.child_table)?;
     let command = format!("UPDATE {quoted} SET {sets} WHERE {rowid} = NEW.{rowid}");
     trigger_text::trigger(&name, &event, table, &when, &command)

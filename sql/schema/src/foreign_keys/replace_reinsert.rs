@@ -11,7 +11,9 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::{self, settings};
 use ferrolite_sql_syntax::ast::scope::is_rowid;
-use ferrolite_sql_syntax::ast::tables::{finds_one_row, has_deferred_actions, replaces_always};
+use ferrolite_sql_syntax::ast::tables::{
+    finds_one_row, has_deferred_actions, replaces_always, writes_after_insert,
+};
 use ferrolite_sql_syntax::ast::upserts;
 use limbo_core::schema::{Schema, Trigger};
 use turso_parser::ast::{
@@ -157,8 +159,8 @@ pub(crate) fn causes(schema: &Schema, stmt: &Stmt, table: &str) -> bool {
     caused.any(|it| it.operation != Operation::Update && it.table.eq_ignore_ascii_case(table))
 }
 
-/// Whether a statement may cause an action of a deferred foreign key, or replace a parent row of one. The engine then
-/// miscounts the violations.
+/// Whether a statement may cause an action of a deferred foreign key, replace a parent row of one, or insert one
+/// whose triggers write. The engine then miscounts the violations.
 pub fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
     let Some(statement) = written(schema, stmt) else {
         return false;
@@ -173,7 +175,10 @@ pub fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
     };
     all_writes(schema, stmt).iter().any(|write| {
         acts(&write.table, write.operation)
-            || write.replaces && defer_pragma::has_children(schema, &write.table)
+            || (write.replaces
+                || write.operation == Operation::Insert
+                    && writes_after_insert(schema, &write.table))
+                && defer_pragma::has_children(schema, &write.table)
     })
 }
 

@@ -2,7 +2,7 @@
 
 use ferrolite_sql_runtime::MAIN;
 use limbo_core::schema::{BTreeTable, EXPR_INDEX_SENTINEL, ForeignKey, Index, Schema};
-use turso_parser::ast::{Expr, RefAct, ResolveType};
+use turso_parser::ast::{Expr, RefAct, ResolveType, TriggerCmd, TriggerEvent, TriggerTime};
 
 use super::properties;
 use super::scope::{ROWID, ResolvedColumn, Scope};
@@ -82,13 +82,24 @@ pub(crate) fn has_action(key: &ForeignKey) -> bool {
     acts(key.on_delete) || acts(key.on_update)
 }
 
-/// Whether a deferred key has an action, which makes the engine's count wrong.
+/// Whether a deferred key has an action, or its parent [writes after an INSERT](writes_after_insert). Both make the
+/// engine's count wrong.
 pub fn has_deferred_actions(schema: &Schema) -> bool {
     let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
     tables.any(|table| {
         let mut keys = table.foreign_keys.iter().filter(|key| key.deferred);
-        keys.any(|key| has_action(key))
+        keys.any(|key| has_action(key) || writes_after_insert(schema, &key.parent_table))
     })
+}
+
+/// Whether an AFTER INSERT trigger of a table inserts or updates rows. The engine takes each child that it gives to the new
+/// row for a resolved violation.
+pub fn writes_after_insert(schema: &Schema, table: &str) -> bool {
+    let triggers = schema.get_triggers_for_table(MAIN, table);
+    let after =
+        triggers.filter(|it| it.event == TriggerEvent::Insert && it.time == TriggerTime::After);
+    let mut commands = after.flat_map(|it| &it.commands);
+    commands.any(|it| matches!(it, TriggerCmd::Insert { .. } | TriggerCmd::Update { .. }))
 }
 
 /// Whether the first key of an index is the column of that name.
