@@ -26,7 +26,6 @@ use ferrolite_sql_runtime::engine::write_lock::{WriteLock, WriteQueue};
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::value::ValueRef;
 use ferrolite_sql_runtime::virtual_tables::{State, module};
-use ferrolite_sql_schema::sqlite_sequence;
 use ferrolite_wal::view::WalView;
 use limbo_core::{CheckpointMode, Connection, Database as Engine, IO};
 use parking_lot::Mutex;
@@ -49,7 +48,6 @@ pub struct Database {
     functions: FunctionSet,
     pins: Arc<Pins>,
     pub(crate) reservations: Arc<Reservations>,
-    pub(crate) counters: sqlite_sequence::Changes,
     pub(crate) footprint: crate::session::Footprint,
 }
 
@@ -136,7 +134,6 @@ impl Database {
             functions: FunctionSet::current(),
             pins: Arc::default(),
             reservations: Arc::default(),
-            counters: sqlite_sequence::Changes::default(),
             footprint: crate::session::Footprint::default(),
         })
     }

@@ -63,3 +63,7 @@ INSERT INTO person VALUES (3); SELECT * FROM profile;
 -- @ a row cannot refer to the key that it gives up, with another type
 PRAGMA foreign_keys = ON; CREATE TABLE tree(id INT PRIMARY KEY, up TEXT REFERENCES tree); INSERT INTO tree VALUES (2, NULL);
 UPDATE tree SET id = 1, up = id; SELECT * FROM tree;
+-- @ the counter of a table that a trigger fills has the table's name
+CREATE TABLE AuditLog(id INTEGER PRIMARY KEY AUTOINCREMENT, what); CREATE TABLE t(a);
+CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO AuditLog(what) VALUES (NEW.a); END;
+INSERT INTO t VALUES (1), (2); SELECT * FROM sqlite_sequence;

@@ -12,14 +12,10 @@
 //! A counter has the name of its table as it was written, by which applications and SQLite look it up; the engine would
 //! write it in lower case. See [`super::sqlite_sequence`].
 
-use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::schema::{
-    AUTOINCREMENT_SEQ_PREFIX, BTreeTable, Schema, autoincrement_sequence_name,
-};
-use turso_parser::ast::{ColumnConstraint, CreateTableBody, Stmt, TableConstraint, Update};
+use limbo_core::schema::BTreeTable;
+use turso_parser::ast::{ColumnConstraint, CreateTableBody, Stmt, TableConstraint};
 
-use super::sqlite_sequence::Counter;
 use super::table_syntax::parts_mut;
 
 /// Returns the AUTOINCREMENT flag of each PRIMARY KEY clause.
@@ -65,36 +61,4 @@ pub fn take(stmt: &mut Stmt) -> Result<bool> {
 /// Restores the keyword that was removed.
 pub fn put_back(body: &mut CreateTableBody) {
     words(body).for_each(|word| *word = true);
-}
-
-/// The counter of the table that a statement inserts into, if the engine would give it another name.
-pub fn counter(stmt: &Stmt, schema: &Schema) -> Option<Counter> {
-    let Stmt::Insert { tbl_name, .. } = stmt else {
-        return None;
-    };
-    let table = schema.get_btree_table(MAIN, tbl_name.name.as_str())?;
-    if !table.has_autoincrement {
-        return None;
-    }
-    let sequence = schema.get_sequence(MAIN, &autoincrement_sequence_name(&table.name))?;
-    let written = sequence.name.strip_prefix(AUTOINCREMENT_SEQ_PREFIX)?;
-    (written != table.name).then(|| Counter {
-        database: ferrolite_sql_runtime::context::temporary::database_of(schema),
-        table: written.to_owned(),
-        seen: None,
-    })
-}
-
-/// Whether a statement writes to `sqlite_sequence` directly.
-pub fn changes_counters(stmt: &Stmt) -> bool {
-    let (Stmt::Insert { tbl_name, .. }
-    | Stmt::Delete { tbl_name, .. }
-    | Stmt::Update(Update { tbl_name, .. })) = stmt
-    else {
-        return false;
-    };
-    tbl_name
-        .name
-        .as_str()
-        .eq_ignore_ascii_case("sqlite_sequence")
 }

@@ -174,7 +174,6 @@ impl Session {
         statement.inner.reset_best_effort();
         self.discard_unloaded_schema();
         self.forget_gaps();
-        self.database.counters.note();
         self.undo_remains(statement, was_open);
         let error = match self.savepoints.check() {
             Err(lost) if !self.connection.get_auto_commit() => {
@@ -259,10 +258,7 @@ impl Session {
                 stepped => stepped?,
             },
         };
-        if step == Step::Done {
-            // The statement may be committed already.
-            budget::unstoppable(|| self.update_sequences(statement))?;
-        } else if !has_returned_rows && self.connection.get_auto_commit() {
+        if step != Step::Done && !has_returned_rows && self.connection.get_auto_commit() {
             self.prepare_reset()?;
         }
         // With deferred actions, all orphans are recorded. Otherwise the recorded keys may now be incomplete.
@@ -279,18 +275,6 @@ impl Session {
         match statement.kind {
             Kind::Control => self.control_savepoint(statement),
             _ => self.advance_atomically(statement),
-        }
-    }
-
-    fn update_sequences(&self, statement: &mut Statement) -> Result<(), Error> {
-        let changes = &self.database.counters;
-        let undoes = matches!(statement.kind, Kind::Rollback | Kind::Control);
-        if undoes || statement.findings.corrections.changes_counters {
-            changes.note();
-        }
-        match &mut statement.findings.corrections.counter {
-            Some(counter) => self.uncounted(|| counter.name(&self.connection, changes)),
-            None => Ok(()),
         }
     }
 

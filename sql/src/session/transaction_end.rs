@@ -99,7 +99,6 @@ impl Session {
     pub(super) fn end_in_engine(&self) {
         self.discard_table_writes();
         self.forget_gaps();
-        self.database.counters.note();
         if !self.connection.get_auto_commit()
             && let Err(error) = self.connection.execute("ROLLBACK")
             && !self.database.is_closed()

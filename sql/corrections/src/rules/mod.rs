@@ -13,7 +13,6 @@ pub mod tables;
 mod writes;
 
 use ferrolite_sql_runtime::rule::{self, Rule, RuleInfo};
-use ferrolite_sql_schema::sqlite_sequence::Counter;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::stage::compiled;
 use ferrolite_sql_syntax::stage::rewrite::{self, Owner, Round};
@@ -36,13 +35,8 @@ pub struct Corrections {
     pub keeps_rowid: bool,
     /// The session has switched `case_sensitive_like` on.
     pub(crate) is_like_case_sensitive: bool,
-    /// The AUTOINCREMENT counter that the statement updates, if
-    /// [its name must be corrected](ferrolite_sql_schema::sqlite_sequence).
-    pub counter: Option<Counter>,
     /// The statement's target is a virtual table.
     pub table_write: Option<crate::virtual_table_writes::statements::Write>,
-    /// The statement writes to `sqlite_sequence` directly.
-    pub changes_counters: bool,
     /// The temporary triggers that a DROP TABLE must keep, because they are on a permanent table of the same name.
     pub kept_triggers: Vec<String>,
     /// The conflict resolution that is added to the program of an INSERT.

@@ -1,12 +1,13 @@
 //! Edits of compiled programs, for faults of the engine's code generator that no AST avoids.
 
+use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_runtime::rule::Rule;
 use ferrolite_sql_runtime::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
 use ferrolite_sql_schema::foreign_keys::{
     action_order, action_transactions, child_index, deleted_child, ignored_violations,
     parent_affinity, restrict_code, returning, returning_before_actions, upsert_keys,
 };
-use ferrolite_sql_schema::{null_rowid_alias, vector_index, without_rowid};
+use ferrolite_sql_schema::{null_rowid_alias, sqlite_sequence, vector_index, without_rowid};
 use ferrolite_sql_syntax::stage::compiled::PROGRAM_ROUNDS;
 use turso_parser::ast::ResolveType;
 
@@ -145,6 +146,24 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         kind: ForeignKeys,
         applies: |it| it.features.deferred_counter && it.writes(deleted_child::applies),
         apply: |it| it.correct(deleted_child::edit),
+    },
+    Rule {
+        name: "sqlite_sequence_names",
+        kind: Workaround,
+        applies: |it| {
+            let schemas = (&**it.connection, it.other_schemas);
+            !it.program.readonly
+                && match it.features.calls {
+                    true => {
+                        programs::any(&it.program, &|one| sqlite_sequence::applies(one, schemas))
+                    }
+                    false => sqlite_sequence::applies(&it.program, schemas),
+                }
+        },
+        apply: |it| {
+            let schemas = (&**it.connection, it.other_schemas);
+            it.correct(|program| sqlite_sequence::edit(program, schemas))
+        },
     },
     Rule {
         name: "upsert_keys",

@@ -3,7 +3,7 @@
 use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::rule::Rule;
 use ferrolite_sql_runtime::rule::RuleKind::{Compatibility, Workaround};
-use ferrolite_sql_schema::{autoincrement, without_rowid};
+use ferrolite_sql_schema::without_rowid;
 use ferrolite_sql_syntax::stage::rewrite::Owner;
 use turso_parser::ast::Stmt;
 
@@ -60,16 +60,6 @@ pub(super) const WRITES: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.schema_has.without_rowid && matches!(it.stmt, Stmt::Insert { .. }),
         apply: |it| {
             it.info.keeps_rowid = without_rowid::is_target(it.stmt, it.target);
-            Ok(())
-        },
-    },
-    Rule {
-        name: "sqlite_sequence_names",
-        kind: Workaround,
-        applies: |it| it.schema_has.autoincrement || autoincrement::changes_counters(it.stmt),
-        apply: |it| {
-            it.info.counter = autoincrement::counter(it.stmt, it.target);
-            it.info.changes_counters = autoincrement::changes_counters(it.stmt);
             Ok(())
         },
     },

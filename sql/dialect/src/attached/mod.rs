@@ -105,8 +105,6 @@ impl<'a> Catalog<'a> {
         if let Some(home) = &self.home {
             target::qualify(stmt, &home.alias);
             info.attached.home = home.id();
-            // It would be a counter in the main database.
-            info.corrections.counter = None;
         }
         for column in info.result_columns.iter_mut().flatten() {
             if let Some((_, table)) = column

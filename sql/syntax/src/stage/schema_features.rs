@@ -21,7 +21,6 @@ pub struct SchemaFeatures {
     /// A trigger, which may be an internal one.
     pub triggers: bool,
     pub without_rowid: bool,
-    pub autoincrement: bool,
     pub expression_indexes: bool,
     pub partial_indexes: bool,
     /// A table with a composite index and another one.
@@ -44,7 +43,6 @@ impl SchemaFeatures {
         virtual_tables: true,
         triggers: true,
         without_rowid: true,
-        autoincrement: true,
         expression_indexes: true,
         partial_indexes: true,
         composite_indexes: true,
@@ -91,7 +89,6 @@ impl SchemaFeatures {
                 .is_some(),
             triggers: schema.triggers(MAIN).next().is_some(),
             without_rowid: any_table(&|table| !has_rowid(table)),
-            autoincrement: any_table(&|table| table.has_autoincrement),
             expression_indexes: keys.any(|key| key.expr.is_some()),
             partial_indexes: schema.indexes(MAIN).any(|it| it.where_clause.is_some()),
             composite_indexes: (schema.indexes(MAIN).filter(|it| it.columns.len() > 1))
