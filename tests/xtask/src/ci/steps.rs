@@ -86,6 +86,8 @@ pub const STEPS: &[Step] = &[
     step("SQL cases",                 Turn(3),  Computing, TestBuild, "tests/sql/run"),
     step("random SQL",                Always,   Computing, TestBuild, "tests/workloads/beside-sqlite --seeds 100"),
     step("respelled SQL",             Always,   Computing, TestBuild, "tests/workloads/beside-sqlite --respelled --first 5000 --seeds 12"),
+    // The limits of these writes and of "more random writes" are what remains to be fixed. Lower them with each fix.
+    step("random writes",             Always,   Computing, TestBuild, "tests/workloads/beside-sqlite --writes --first 200000 --seeds 50 --refusals 34"),
     step("changes of SQLite",         Always,   Computing, TestBuild, r#"CHANGES="$examples/changes" tests/workloads/changes-on-sqlite"#),
     step("copies of a feed",          Always,   Computing, TestBuild, r#"tests/workloads/changes-copy "$target/debug/ferrolite""#),
     step("recorded SQL answers",      Always,   Computing, Nothing,   "tests/sql/run --verify-recording"),
@@ -105,6 +107,7 @@ pub const STEPS: &[Step] = &[
     step("more simulations",          Slow,     Computing, TestBuild, "FERROLITE_SIM_SEEDS=300 cargo test --locked --workspace --test simulator seeds"),
     step("plan independence",         Slow,     Computing, TestBuild, "FERROLITE_JOIN_SEEDS=1000..2000 cargo test --locked --workspace --test sql plan_independence"),
     step("more respelled SQL",        Slow,     Computing, TestBuild, "tests/workloads/beside-sqlite --respelled --first 10000 --seeds 500"),
+    step("more random writes",        Slow,     Computing, TestBuild, "tests/workloads/beside-sqlite --writes --first 200000 --seeds 1500 --silent 17 --refusals 771"),
     step("workflows",                 Slow,     Computing, Nothing,   "tests/build/release/workflows"),
     step("features",                  Slow,     Computing, Nothing,   r#"env "$checks" tests/minimal/features"#),
     step("installed size",            Slow,     Computing, Nothing,   "tests/build/release/size installed"),
