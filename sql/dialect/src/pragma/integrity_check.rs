@@ -41,8 +41,9 @@ pub fn select(pragma: &Pragma<'_>, has_temporary: bool, connection: &Connection)
         connection.maybe_update_schema();
         ferrolite_sql_runtime::virtual_tables::exist(connection)
     };
-    if !is_check(&name) || !has_temporary && !has_virtual() && about.as_deref().is_none_or(is_limit)
-    {
+    // In a transaction, the engine's own statement would end it by failing.
+    let is_plain = || connection.get_auto_commit() && !has_temporary && !has_virtual();
+    if !is_check(&name) || is_plain() && about.as_deref().is_none_or(is_limit) {
         return None;
     }
     let mut arguments = literal::text(&about.unwrap_or_default());

@@ -9,10 +9,10 @@
 
 pub mod attached;
 pub mod catalog;
+pub(crate) mod check_reports;
 mod dbstat;
 mod defaults;
 pub(crate) mod foreign_key_check;
-pub(crate) mod check_reports;
 mod index_columns;
 pub mod integrity_check;
 mod names;
