@@ -130,7 +130,11 @@ pub fn written_tables(statement: &PreparedProgram) -> Vec<String> {
     let mut tables = Vec::new();
     for program in all(statement) {
         tables.extend(instructions(program).filter_map(|it| match *it {
-            Insn::OpenWrite { cursor_id, .. } => Some(table_of(program, cursor_id)?.name.clone()),
+            Insn::OpenWrite { cursor_id, .. } => {
+                // The stand-in of a virtual table has no pages, and no keys.
+                let table = table_of(program, cursor_id).filter(|it| it.root_page > 0)?;
+                Some(table.name.clone())
+            }
             _ => None,
         }));
     }
