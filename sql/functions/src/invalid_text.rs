@@ -42,13 +42,15 @@ impl Drop for Scope {
     }
 }
 
+type Test = fn(&Value) -> bool;
+
 /// The checks of an instruction's operands. They fail only within a [`Scope`] that enables them.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Check {
     /// For every call.
     pub(crate) always: Option<Admit>,
     /// For a call whose result passes the test, which is cheaper than the check.
-    pub(crate) if_result: Option<(fn(&Value) -> bool, Admit)>,
+    pub(crate) if_result: Option<(Test, Admit)>,
     /// For each of the first operands, if it is a blob. It costs other values no call.
     pub(crate) if_blob: [Option<(usize, Admit)>; 2],
 }

@@ -147,16 +147,16 @@ impl Plain {
             Variant::Spreadsheet => text.contains([',', ';', '\t']),
             Variant::Standard | Variant::JsonLines => false,
         };
-        let is_plain = !text.is_empty() && !has_special
-            && !text.contains(['"', '\n', '\r', '\0'])
+        let needs_quotes = text.is_empty() || has_special
+            || text.contains(['"', '\n', '\r', '\0'])
             // The header row of a single column does not reveal the separator.
-            && !(self.columns.len() == 1 && text.contains([',', ';', '\t', '|']))
+            || self.columns.len() == 1 && text.contains([',', ';', '\t', '|'])
             // Many programs trim spaces around unquoted values.
-            && text.trim() == text
-            && (self.separator.is_empty() || !text.contains(&self.separator));
-        match is_plain {
-            true => text,
-            false => format!("\"{}\"", text.replace('"', "\"\"")).into(),
+            || text.trim() != text
+            || !self.separator.is_empty() && text.contains(&self.separator);
+        match needs_quotes {
+            true => format!("\"{}\"", text.replace('"', "\"\"")).into(),
+            false => text,
         }
     }
 

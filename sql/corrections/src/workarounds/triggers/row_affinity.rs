@@ -53,16 +53,14 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
             Expr::FunctionCall { name, args, .. }
                 if COLLATING
                     .iter()
-                    .any(|it| it.eq_ignore_ascii_case(name.as_str())) =>
+                    .any(|it| it.eq_ignore_ascii_case(name.as_str()))
+                    && args
+                        .iter()
+                        .any(|it| scope.collation(it) != Some(Collation::Binary)) =>
             {
-                if args
-                    .iter()
-                    .any(|it| scope.collation(it) != Some(Collation::Binary))
-                {
-                    for argument in args {
-                        if let Some(own) = Typed::of(argument, scope) {
-                            own.apply(argument);
-                        }
+                for argument in args {
+                    if let Some(own) = Typed::of(argument, scope) {
+                        own.apply(argument);
                     }
                 }
             }
