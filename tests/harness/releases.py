@@ -7,8 +7,8 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# The last release comes first. 751bbc5 has no virtual tables, and only bare change feed positions.
-RELEASES = ["195b324", "b516837", "751bbc5"]
+# A cluster upgrades node by node from this one.
+PREVIOUS_RELEASE = "2fdf6a67"
 
 
 def build_release(release):
