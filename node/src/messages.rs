@@ -16,22 +16,15 @@
 //!   2 domain    u64 failure domain of the sender
 //! ```
 //!
-//! Messages that begin with `H` are described in [`history`], those with `U` in [`upgraded`], and those with `W` in
-//! [`pacing`].
+//! Messages that begin with `H` are described in [`history`], those with `W` in [`pacing`], and those with `S` in [`spare`].
 //!
-//! Those that begin with `S` are described in [`spare`].
+//! The freshness question with the highest number has another meaning: a leader queries a follower's failure domain.
 //!
-//! The freshness question with the highest number has another meaning: a leader queries a follower's failure domain. An
-//! older node treats it as a freshness question, which only leaders answer, and ignores it. A newer node responds with
-//! its domain, a response that any node that sends the query understands.
-//!
-//! A message kind that older nodes do not know is sent only to nodes that have announced it with a capability bit, such
-//! as [`SUPPORTS_FRESHNESS`]. Other nodes would treat it as corrupt and disconnect.
+//! A node disconnects on a message that it does not know.
 
 pub(crate) mod history;
 pub(crate) mod pacing;
 pub(crate) mod spare;
-pub(crate) mod upgraded;
 pub(crate) mod versions;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -41,33 +34,21 @@ use ferrolite_consensus::{Index, Message, NodeId};
 use self::history::{HISTORY, HistoryMessage};
 use self::pacing::{PACING, PacingMessage};
 use self::spare::{SPARE, SpareMessage};
-use self::upgraded::{UPGRADED, UpgradedNodes};
 
-/// Capability: the node answers freshness queries.
-pub(crate) const SUPPORTS_FRESHNESS: u16 = 1;
-/// Capability: the leader may assign the node's role automatically.
-pub(crate) const AUTOMATIC_ROLE: u16 = 2;
-/// Capability: the node resolves objects whose names contain upper-case letters, written by any version.
-pub(crate) const SUPPORTS_NAMES: u16 = 4;
-/// Capability: the node reads transactions that record the committing user.
-pub(crate) const SUPPORTS_USERS: u16 = 8;
-/// Capability: the node accepts feed positions with a history, and serves its change feed to the leader.
-pub(crate) const SUPPORTS_FEED_HISTORY: u16 = 256;
-/// A flag, not a capability: the node connects in response to a handshake, so the receiver keeps its own connection.
-pub(crate) const IS_RESPONSE: u16 = 16;
-/// Capability: the node understands [`history`] messages.
-pub(crate) const SUPPORTS_HISTORY_CHECK: u16 = 32;
-/// Capability: the node opens databases with virtual tables, and understands [`upgraded`] messages.
-pub(crate) const SUPPORTS_VIRTUAL_TABLES: u16 = 64;
-/// Capability: the node understands [`pacing`] messages.
+/// The bits that every node sets in its handshake. A peer that lacks one is older than the previous release.
+pub(crate) const REQUIRED_CAPABILITIES: u16 = 0b1_1101_0110_1101;
+/// One of these: the node understands [`pacing`] messages. A simulated network that reorders frames omits it.
 pub(crate) const SUPPORTS_PACING: u16 = 1 << 10;
-/// Capability: the node understands the [`history`] message about a rejected transaction.
-pub(crate) const SUPPORTS_STATES: u16 = 1 << 11;
-/// Capability: the node understands [`spare`] messages.
-pub(crate) const SUPPORTS_SPARES: u16 = 1 << 12;
-/// The node uploads a backup while it is the leader, or it does not. Earlier releases announce neither.
+/// The leader may assign the node's role automatically.
+pub(crate) const AUTOMATIC_ROLE: u16 = 2;
+/// The node connects in response to a handshake, so the receiver keeps its own connection.
+pub(crate) const IS_RESPONSE: u16 = 16;
+/// The node uploads a backup while it is the leader, or it does not.
 pub(crate) const HAS_BACKUP: u16 = 1 << 14;
 pub(crate) const LACKS_BACKUP: u16 = 1 << 15;
+
+/// The first byte of a message that 0.3.0 sends, and that has no effect.
+pub(crate) const IGNORED: u8 = b'U';
 
 const PAGE: u8 = b'P';
 const PAGE_VERSION: u8 = 1;
@@ -94,8 +75,6 @@ pub(crate) enum PeerMessage {
     Freshness(FreshnessMessage),
     /// Divergence checks.
     History(HistoryMessage),
-    /// Gossip about the nodes that support virtual tables.
-    Upgraded(UpgradedNodes),
     /// Notices and users for spares.
     Spare(SpareMessage),
     /// Fragments of large messages, and their flow control.
@@ -110,7 +89,6 @@ impl PeerMessage {
             Self::Pacing(message) => message.encode(),
             Self::Page(message) => (message.encode(), Bytes::new()),
             Self::Spare(message) => message.encode(),
-            Self::Upgraded(nodes) => (nodes.encode().into(), Bytes::new()),
             Self::History(message) => (message.encode(), Bytes::new()),
             Self::Freshness(message) => (message.encode(), Bytes::new()),
         }
@@ -128,9 +106,6 @@ impl PeerMessage {
             Some(&SPARE) => SpareMessage::decode(frame)
                 .map(Self::Spare)
                 .ok_or_else(|| "malformed spare message".to_owned()),
-            Some(&UPGRADED) => UpgradedNodes::decode(&frame)
-                .map(Self::Upgraded)
-                .ok_or_else(|| "malformed list of upgraded nodes".to_owned()),
             Some(&PACING) => PacingMessage::decode(frame)
                 .map(Self::Pacing)
                 .ok_or_else(|| "malformed pacing message".to_owned()),

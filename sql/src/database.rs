@@ -166,27 +166,6 @@ impl Database {
         self.pins.suspend()
     }
 
-    /// Sets whether new names are stored in the schema in lower case, because a node of the cluster
-    /// [requires it](crate#names). By default they are stored as written.
-    pub fn set_lowercase_names(&self, lowercase: bool) {
-        if let Ok(running) = self.running() {
-            running.understood.write_small_names(lowercase);
-        }
-    }
-
-    /// Sets whether CREATE VIRTUAL TABLE is allowed in the main schema, which it is by default. Older releases cannot
-    /// open a database that has such a table.
-    pub fn set_virtual_tables_allowed(&self, allowed: bool) {
-        if let Ok(running) = self.running() {
-            running.understood.allow_virtual_tables(allowed);
-        }
-    }
-
-    pub(crate) fn has_small_names(&self) -> bool {
-        let running = self.running();
-        running.is_ok_and(|running| running.understood.has_small_names())
-    }
-
     /// Sets the limits with which new sessions start.
     pub fn set_limits(&self, limits: Limits) {
         *self.limits.lock() = limits;

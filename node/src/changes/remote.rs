@@ -19,7 +19,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::{Batch, Feed, Filter, Subscription};
-use crate::messages::SUPPORTS_FEED_HISTORY;
 use crate::peers::{Inbound, Peering, Watched};
 use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
@@ -35,7 +34,6 @@ const MAX_RESPONSE_BYTES: u64 = 4 << 30;
 pub(super) struct Remote {
     stream: Watched,
     received: BytesMut,
-    has_history: bool,
 }
 
 /// The address with which a node of this cluster requests a feed.
@@ -77,19 +75,14 @@ impl Remote {
         let mut remote = Self {
             stream: opened.map_err(|_| broken("timed out"))?.map_err(broken)?,
             received: BytesMut::new(),
-            has_history: handle
-                .freshness
-                .has_capability(member, SUPPORTS_FEED_HISTORY),
         };
         let mut out = BytesMut::from(&Version::One.encode()[..]);
-        if remote.has_history {
-            let (id, address) = (handle.id, marker(handle));
-            Request::Connect { id, address }.encode(&mut out)?;
-            Request::History {
-                from: subscription.history,
-            }
-            .encode(&mut out)?;
+        let (id, address) = (handle.id, marker(handle));
+        Request::Connect { id, address }.encode(&mut out)?;
+        Request::History {
+            from: subscription.history,
         }
+        .encode(&mut out)?;
         let changes = Request::Changes {
             name: subscription.name,
             from: subscription.from,
@@ -109,10 +102,7 @@ impl Remote {
         let (header, body) = received.await?;
         match decode_response(header, body)? {
             Response::Changes { mut changes, .. } => {
-                let history = match self.has_history {
-                    true => History::take(&mut changes)?,
-                    false => None,
-                };
+                let history = History::take(&mut changes)?;
                 Ok(Batch { changes, history })
             }
             Response::Failure { code, message } => Err(Failure::new(code, message)),

@@ -20,7 +20,6 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::messages::SUPPORTS_FRESHNESS;
 use crate::sys::clock::SuspendDetector;
 
 /// Maximum number of outstanding queries, and of remembered responses. The oldest are dropped first.
@@ -97,9 +96,9 @@ impl Freshness {
         self.state.lock().capabilities.insert(peer, capabilities);
     }
 
-    /// Whether a peer supports freshness queries.
-    pub(crate) fn can_ask(&self, peer: NodeId) -> bool {
-        self.has_capability(peer, SUPPORTS_FRESHNESS)
+    /// Whether a peer has connected since this node started.
+    pub(crate) fn has_connected(&self, peer: NodeId) -> bool {
+        self.state.lock().capabilities.contains_key(&peer)
     }
 
     /// Whether a peer has announced a capability.
@@ -254,16 +253,5 @@ mod tests {
         }
         assert!(freshness.state.lock().asked.is_empty());
         assert_eq!(freshness.state.lock().known.len(), MAX_QUERIES);
-    }
-
-    /// Only peers that announced support are queried.
-    #[test]
-    fn capabilities() {
-        let freshness = Freshness::new(0);
-        assert!(!freshness.can_ask(2));
-        freshness.note_peer(2, u16::MAX);
-        assert!(freshness.can_ask(2) && !freshness.can_ask(3));
-        freshness.note_peer(2, !SUPPORTS_FRESHNESS);
-        assert!(!freshness.can_ask(2));
     }
 }

@@ -8,4 +8,3 @@ pub(crate) mod freshness;
 pub(crate) mod idle;
 pub(crate) mod live;
 pub(crate) mod read_index;
-pub(crate) mod upgrade_gate;

@@ -9,8 +9,6 @@ use bytes::{BufMut, BytesMut};
 use ferrolite_consensus::{Configuration, NodeId};
 use parking_lot::Mutex;
 
-/// The version of all releases that announce none.
-const UNANNOUNCED: &str = "0.1.0";
 const MAX_BYTES: usize = 64;
 
 /// A version, in the alphabet of semantic versioning. It is safe to print.
@@ -29,9 +27,7 @@ impl Version {
 
     /// Decodes the rest of a hello. Returns `None` if it is malformed.
     pub(crate) fn decode(rest: &[u8]) -> Option<Self> {
-        let Some((&length, rest)) = rest.split_first() else {
-            return Some(Self(UNANNOUNCED.to_owned()));
-        };
+        let (&length, rest) = rest.split_first()?;
         let text = std::str::from_utf8(rest.get(..usize::from(length))?).ok()?;
         let is_allowed = |it: char| it.is_ascii_alphanumeric() || ".-+".contains(it);
         let is_valid = (1..=MAX_BYTES).contains(&text.len()) && text.chars().all(is_allowed);
@@ -70,14 +66,20 @@ mod tests {
     #[test]
     fn only_printable_versions_are_accepted() {
         let decoded = |bytes: &[u8]| Version::decode(bytes).map(|version| version.0);
-        assert_eq!(decoded(b"").as_deref(), Some("0.1.0"));
         assert_eq!(
             decoded(b"\x0c1.0.0-rc.1+a").as_deref(),
             Some("1.0.0-rc.1+a")
         );
         assert_eq!(decoded(b"\x030.3 later field").as_deref(), Some("0.3"));
         let long = [&[65][..], &[b'1'; 65]].concat();
-        for bytes in [&b"\x00"[..], b"\x050.3", b"\x04\x1b[2J", b"\x01\xff", &long] {
+        for bytes in [
+            &b""[..],
+            b"\x00",
+            b"\x050.3",
+            b"\x04\x1b[2J",
+            b"\x01\xff",
+            &long,
+        ] {
             assert_eq!(decoded(bytes), None, "{bytes:?}");
         }
     }

@@ -13,7 +13,6 @@ use crate::databases::checkpoint::Job;
 use crate::databases::follower_reads::FollowerReads;
 use crate::databases::freshness::Freshness;
 use crate::databases::read_index::ReadIndex;
-use crate::databases::upgrade_gate::UpgradeGate;
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::journal::{Journal, Limits};
@@ -77,7 +76,6 @@ impl NodeCore {
         let node = Arc::new(NodeState {
             id,
             journal,
-            upgrade_gate: UpgradeGate::open(id, store.directory(), Arc::clone(&registry)),
             registry,
             peer_versions: Default::default(),
             drain: Default::default(),

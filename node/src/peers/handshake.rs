@@ -8,9 +8,9 @@
 //! hello    (first frame, from the connecting node)
 //!          "FRLP" · u16 version = 1 · u16 capabilities · u128 cluster (0: none yet) · u64 from · u64 to · u64 incarnation
 //!          · u64 log index up to which its database files hold everything
-//!          · u32 checksum of its application's SQL functions (0, or absent in earlier releases: it has none)
-//!          · u8 length · its Ferrolite version in ASCII (absent in 0.1.0)
-//!          · u32 directory · u32 process · u64 starts · u64 last log index · u64 its term (absent up to 0.2.0)
+//!          · u32 checksum of its application's SQL functions (0: it has none)
+//!          · u8 length · its Ferrolite version in ASCII
+//!          · u32 directory · u32 process · u64 starts · u64 last log index · u64 its term (absent if its start is not recorded yet)
 //! answer   (the only frame back) u8 1: accepted, or u8 0 and a reason in UTF-8
 //!          or, to a hello with the last line: u8 2 and why the caller is a copy, or u8 3 and u64 starts that it has had
 //! message  (every further frame) see `messages`
@@ -23,6 +23,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::{ClusterId, Index, NodeId, Position};
 use tokio::sync::watch;
 
+use crate::messages::REQUIRED_CAPABILITIES;
 use crate::messages::history::{position, put_positions};
 use crate::messages::versions::Version;
 use crate::storage::proof::superblock::Run;
@@ -177,6 +178,13 @@ impl Hello {
     /// gives the reason.
     pub(super) fn check(&self, identity: &Identity, announced: NodeId) -> Result<(), String> {
         let cluster = *identity.cluster.borrow();
+        if self.capabilities & REQUIRED_CAPABILITIES != REQUIRED_CAPABILITIES {
+            return Err(format!(
+                "node {} runs a release before 0.3.0, which cannot share a cluster with this one; upgrade all nodes to \
+                 0.3.0 first, or stop all nodes and upgrade them together",
+                self.from
+            ));
+        }
         if self.from == identity.id {
             return Err(format!("the peer has this node's own id, {}", self.from));
         }
@@ -227,16 +235,13 @@ mod tests {
         (hello.files_done, hello.functions, hello.version)
     }
 
-    /// A node of an earlier release equals one without functions, and a field of a later release is ignored.
+    /// The hello of an earlier release is read far enough to refuse it, and a field of a later release is ignored.
     #[test]
     fn hellos_of_other_releases() {
         let none = functions_checksum(&ferrolite_sql::Functions::default());
         let mut earlier = encoded(7);
         earlier.truncate(56);
-        assert_eq!(
-            last_fields(earlier),
-            (6, none, Version::decode(b"\x050.1.0"))
-        );
+        assert_eq!(last_fields(earlier), (6, none, None));
         for functions in [none, 7] {
             let mut later = encoded(functions);
             later.put_u64_le(u64::MAX);

@@ -3,7 +3,6 @@
 //! A peer's new connection replaces its previous one when the first message arrives. The handshake is too early for
 //! that: a peer may make [several attempts](super::outbound) concurrently, and uses only one.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -16,9 +15,7 @@ use super::framing::{MAX_FRAME_BYTES, holds_frame, put_frame, read_frame_within}
 use super::handshake::{Answer, Hello};
 use super::{HANDSHAKE_TIMEOUT, Peering, admission, foreign_cluster};
 use crate::buffers::Buffers;
-use crate::messages::{
-    AUTOMATIC_ROLE, IS_RESPONSE, PageMessage, PeerMessage, SUPPORTS_VIRTUAL_TABLES,
-};
+use crate::messages::{AUTOMATIC_ROLE, IGNORED, IS_RESPONSE, PageMessage, PeerMessage};
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
@@ -111,8 +108,6 @@ pub(crate) async fn accept(peering: &Peering, inbound: Inbound) {
     }
     handle.store.note_peer(from, hello.files_done);
     handle.freshness.note_peer(from, hello.capabilities);
-    handle.update_name_format();
-    note_virtual_tables(handle, &hello, is_genuine);
     let introduction = || Event::PeerAt {
         id: from,
         incarnation: hello.incarnation,
@@ -124,7 +119,6 @@ pub(crate) async fn accept(peering: &Peering, inbound: Inbound) {
         return;
     }
     let replaced = is_genuine.then(|| addresses.adopt(from));
-    handle.upgrade_gate.gossip_again();
     if is_genuine && hello.capabilities & IS_RESPONSE == 0 {
         handle
             .driver
@@ -138,32 +132,6 @@ pub(crate) async fn accept(peering: &Peering, inbound: Inbound) {
     }
     // Messages may have been posted and not handled yet.
     handle.driver.drive();
-}
-
-/// Records whether a peer supports virtual tables.
-fn note_virtual_tables(handle: &Handle, hello: &Hello, is_genuine: bool) {
-    let has_changed = if hello.capabilities & SUPPORTS_VIRTUAL_TABLES == 0 {
-        log::warn!(
-            peer = hello.from;
-            "a peer runs an older version, which cannot serve databases with virtual tables; upgrade it"
-        );
-        is_genuine && handle.upgrade_gate.remove(hello.from)
-    } else {
-        handle.upgrade_gate.add(&[(hello.from, hello.incarnation)])
-    };
-    if has_changed {
-        save_upgraded(handle);
-    }
-}
-
-/// Saves the list of upgraded nodes in the background, so that a slow disk delays no message.
-fn save_upgraded(handle: &Handle) {
-    let node = Arc::clone(&handle.node);
-    tokio::task::spawn_blocking(move || {
-        if let Err(error) = node.upgrade_gate.save(node.store.directory()) {
-            log::warn!(error:%; "cannot save the list of upgraded nodes");
-        }
-    });
 }
 
 /// Passes a peer's messages to the replica until the connection ends.
@@ -207,6 +175,7 @@ async fn receive(
             buffers.shrink();
         }
         let message = match frame {
+            Ok(bytes) if bytes.first() == Some(&IGNORED) => continue,
             Ok(bytes) => {
                 posted_bytes += bytes.len();
                 PeerMessage::decode(from, bytes)
@@ -217,11 +186,6 @@ async fn receive(
             }
         };
         match message {
-            Ok(PeerMessage::Upgraded(nodes)) => {
-                if handle.upgrade_gate.add(&nodes.0) {
-                    save_upgraded(handle);
-                }
-            }
             Ok(message) => {
                 if matches!(message, PeerMessage::Page(PageMessage::Progress(_))) {
                     // This message is rare, and comes from a node that hears from no leader. This node may have become

@@ -40,7 +40,7 @@ use self::outbound::Outbound;
 use self::send_queue::SendQueue;
 pub(crate) use self::trust_watch::Watched;
 use crate::liveness::Redial;
-use crate::messages::{PeerMessage, SUPPORTS_VIRTUAL_TABLES};
+use crate::messages::PeerMessage;
 use crate::replica::handle::Handle;
 use crate::replica::transport::Transport;
 use crate::scheduling::erased::boxed;
@@ -138,8 +138,6 @@ struct Link {
     outgoing: Arc<SendQueue>,
     /// Whether messages were queued since the last flush.
     dirty: bool,
-    /// The revision of the upgrade gate at the last gossip.
-    gossiped: u64,
     task: tokio::task::AbortHandle,
 }
 
@@ -183,7 +181,6 @@ impl Peers {
                 address,
                 outgoing,
                 dirty: false,
-                gossiped: 0,
                 task,
             };
             self.links.insert(to, link);
@@ -192,16 +189,6 @@ impl Peers {
             link.dirty = true;
             if !link.outgoing.push(head, data) {
                 log::trace!(to; "dropped a message: the peer's send queue is full");
-            }
-            let (gate, peers) = (&peering.handle.upgrade_gate, &peering.handle.freshness);
-            let revision = gate.revision();
-            // A handshake describes the peer only while its connection lasts.
-            if std::mem::replace(&mut link.gossiped, revision) != revision
-                && peering.addresses.is_connected(to)
-                && peers.has_capability(to, SUPPORTS_VIRTUAL_TABLES)
-            {
-                let (head, data) = PeerMessage::Upgraded(gate.gossip()).encode();
-                link.outgoing.push(head, data);
             }
         }
     }

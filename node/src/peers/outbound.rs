@@ -35,9 +35,7 @@ use crate::buffers::Buffers;
 use crate::certificates::{explain_tls_error, has_certificate};
 use crate::liveness::Redial;
 use crate::messages::{
-    AUTOMATIC_ROLE, HAS_BACKUP, IS_RESPONSE, LACKS_BACKUP, SUPPORTS_FEED_HISTORY,
-    SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_NAMES, SUPPORTS_PACING, SUPPORTS_SPARES,
-    SUPPORTS_STATES, SUPPORTS_USERS, SUPPORTS_VIRTUAL_TABLES,
+    AUTOMATIC_ROLE, HAS_BACKUP, IS_RESPONSE, LACKS_BACKUP, REQUIRED_CAPABILITIES,
 };
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
@@ -240,18 +238,7 @@ impl Outbound {
             false => LACKS_BACKUP,
         };
         let hello = Hello {
-            capabilities: SUPPORTS_FRESHNESS
-                | SUPPORTS_NAMES
-                | SUPPORTS_PACING
-                | SUPPORTS_USERS
-                | SUPPORTS_FEED_HISTORY
-                | SUPPORTS_HISTORY_CHECK
-                | SUPPORTS_VIRTUAL_TABLES
-                | SUPPORTS_SPARES
-                | SUPPORTS_STATES
-                | role
-                | backup
-                | response,
+            capabilities: REQUIRED_CAPABILITIES | role | backup | response,
             cluster: *self.identity.cluster.borrow(),
             from: self.identity.id,
             to: self.to,
@@ -287,8 +274,6 @@ impl Outbound {
     ) -> Result<Redial, Error> {
         let socket = Arc::new(socket);
         self.outgoing.connected(Arc::clone(&socket));
-        // Earlier gossip may have been lost with the previous connection.
-        self.handle.upgrade_gate.gossip_again();
         self.handle
             .send(Event::Connection(self.to, Connection::Established));
         let error = tokio::select! {

@@ -20,7 +20,6 @@ use crate::databases::follower_reads::{Attached, Unopened};
 use crate::databases::live::{Admission, LiveDatabase, OpenRefusal};
 use crate::environment::Workers;
 use crate::error::Error;
-use crate::messages::{SUPPORTS_NAMES, SUPPORTS_USERS};
 use crate::replica::Driver;
 use crate::replica::event::{Content, Event, Status, Submission, Then};
 use crate::replica::node_state::NodeState;
@@ -261,14 +260,9 @@ impl Handle {
         };
         let database = self.registry.get_or_open(name, &admission, || {
             let (sql, state) = self.store.open_engine(name)?;
-            sql.set_lowercase_names(!self.all_know_names());
-            sql.set_virtual_tables_allowed(self.upgrade_gate.blocking_member().is_none());
             changed = sql.migrate()?;
             Ok((sql, state))
         })?;
-        // A peer may have connected in the meantime.
-        database.sql.set_lowercase_names(!self.all_know_names());
-        self.upgrade_gate.apply(std::slice::from_ref(&database));
         if let Some((lock, transactions)) = changed {
             for transaction in &transactions {
                 self.submit(&database, transaction, None, Vec::new());
@@ -279,31 +273,9 @@ impl Handle {
         Ok(database)
     }
 
-    /// Whether the log must record the user who changes this database: its changes may be captured, and every member
-    /// can read such entries.
+    /// Whether the log must record the user who changes this database, because its changes may be captured.
     pub(crate) fn logs_users(&self, database: &str) -> bool {
-        self.journal.may_keep(database) && self.all_have(SUPPORTS_USERS)
-    }
-
-    /// Whether all members, each of which may become the leader, resolve names
-    /// [as they are written](ferrolite_sql#names).
-    fn all_know_names(&self) -> bool {
-        self.all_have(SUPPORTS_NAMES)
-    }
-
-    /// Whether all members have a capability.
-    fn all_have(&self, capability: u16) -> bool {
-        let status = self.status.borrow();
-        let has = |id| id == self.id || self.freshness.has_capability(id, capability);
-        status.configuration.is_some() && status.members().iter().all(|member| has(member.id))
-    }
-
-    /// Makes the open databases write names in the form that all current members understand.
-    pub(crate) fn update_name_format(&self) {
-        let small = !self.all_know_names();
-        for database in self.registry.all() {
-            database.sql.set_lowercase_names(small);
-        }
+        self.journal.may_keep(database)
     }
 
     /// Opens the database `name` for stale reads, while this node is a follower.

@@ -8,7 +8,6 @@ use crate::databases::follower_reads::FollowerReads;
 use crate::databases::freshness::Freshness;
 use crate::databases::live::Registry;
 use crate::databases::read_index::ReadIndex;
-use crate::databases::upgrade_gate::UpgradeGate;
 use crate::journal::Journal;
 use crate::messages::versions::PeerVersions;
 use crate::replica::SpareInbox;
@@ -31,7 +30,6 @@ pub(crate) struct NodeState {
     pub(crate) freshness: Arc<Freshness>,
     /// The confirmations of linearizable reads, while it is a follower.
     pub(crate) read_index: ReadIndex,
-    pub(crate) upgrade_gate: UpgradeGate,
     pub(crate) peer_versions: PeerVersions,
     pub(crate) lease: Arc<Lease>,
     /// The sessions that a planned handover waits for.

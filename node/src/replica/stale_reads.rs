@@ -69,8 +69,7 @@ impl Replica {
 
     /// Sends the leader a freshness query for a reader.
     pub(super) fn ask_freshness(&mut self, number: u64) {
-        let leader = self.leader.filter(|leader| *leader != self.node.id);
-        if let Some(leader) = leader.filter(|leader| self.node.freshness.can_ask(*leader)) {
+        if let Some(leader) = self.leader.filter(|leader| *leader != self.node.id) {
             let question = FreshnessMessage::Question { number };
             self.messages
                 .push((leader, PeerMessage::Freshness(question)));

@@ -54,11 +54,6 @@ impl Replica {
         let halted = &self.halted;
         let roles = self.roles.targets;
         let members_changed = self.published.borrow().configuration.as_ref() != configuration;
-        if members_changed {
-            self.node
-                .upgrade_gate
-                .set_members(self.raft.configuration());
-        }
         self.published.send_if_modified(|status| {
             status.cluster = self.raft.cluster();
             status.bootstrap_token = self.bootstrap_token();

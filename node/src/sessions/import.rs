@@ -27,7 +27,6 @@ use bytes::Bytes;
 use ferrolite_pager::auto_vacuum::{FreedPages, has_pointer_map, pointer_map_pages};
 use ferrolite_pager::format::{RawHeader, set_wal_mode};
 use ferrolite_pager::state::StateHasher;
-use ferrolite_pager::validate;
 use ferrolite_sql::convert::ConversionOptions;
 use ferrolite_sql::{NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, WriteLock};
 use ferrolite_users::schema::REPLICAS_DATABASE;
@@ -219,7 +218,6 @@ impl Import {
                 .await?
         };
         import.check_reserved().await?;
-        import.check_members().await?;
         // A restored journal would give its frame numbers to other pages a second time.
         if import.database.name == REPLICAS_DATABASE {
             return Ok(());
@@ -235,25 +233,6 @@ impl Import {
             import.propose(last, true);
         }
         import.wait(0).await
-    }
-
-    /// Refuses a prepared file that a member could not open.
-    async fn check_members(&self) -> Result<(), Failure> {
-        let Some(member) = self.handle.upgrade_gate.blocking_member() else {
-            return Ok(());
-        };
-        let path = self.staging.path().to_owned();
-        let schema = run_blocking(move || validate::schema(&path)).await?;
-        let mut entries = schema.map_err(Error::from)?.into_iter();
-        let Some(table) = entries.find(|entry| entry.kind == "table" && entry.root == 0) else {
-            return Ok(());
-        };
-        let message = format!(
-            "virtual table {} cannot be imported until all cluster members support virtual tables: node {member} \
-             runs an older version or has not connected yet; upgrade, start or remove it",
-            table.name
-        );
-        Err(Failure::new(ErrorCode::ERROR, message))
     }
 
     /// Makes all nodes discard the parts that are in the log.

@@ -92,16 +92,13 @@ impl ClientDatabase {
     /// Fails if waiting for a read index is pointless.
     fn check_follower(&self) -> Result<(), Failure> {
         let handle = &self.handle;
-        let (leader, has_halted) = handle.with_status(|it| (it.leader_id(), it.halted.is_some()));
-        let is_old = |leader| leader != handle.id && !handle.freshness.can_ask(leader);
+        let has_halted = handle.with_status(|it| it.halted.is_some());
         let reason = if has_halted {
             "it has halted"
         } else if handle.role() == Some(Role::Spare) {
             "it is a spare, which stores no data"
         } else if handle.read_index.is_cut_off(Instant::now()) {
             NO_LEADER
-        } else if leader.is_some_and(is_old) {
-            "the leader runs an older version, which does not confirm reads for followers"
         } else {
             return Ok(());
         };

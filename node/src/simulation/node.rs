@@ -22,10 +22,7 @@ use crate::backup::shipper::Shipper;
 use crate::databases::checkpoint::{Checkpointer, Job};
 use crate::databases::follower_reads;
 use crate::error::Error;
-use crate::messages::{
-    PeerMessage, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_PACING, SUPPORTS_STATES,
-    SUPPORTS_USERS,
-};
+use crate::messages::{PeerMessage, SUPPORTS_PACING};
 use crate::node::core::{self, NodeCore};
 use crate::options::Options;
 use crate::peers::admission::{Claimant, Occupant};
@@ -38,10 +35,6 @@ use crate::sessions::failure::Failure;
 use crate::sessions::staleness::Staleness;
 use crate::storage::Next;
 use crate::storage::log_writer::LogWriter;
-
-/// The capabilities of simulated nodes. The one for names is omitted, because it would change what the engine writes.
-const CAPABILITIES: u16 =
-    SUPPORTS_FRESHNESS | SUPPORTS_USERS | SUPPORTS_HISTORY_CHECK | SUPPORTS_STATES;
 
 /// The configuration and environment of a simulated node.
 pub struct Setup {
@@ -377,7 +370,7 @@ impl SimNode {
             cluster: *self.cluster.borrow(),
             leaves_role: self.leaves_role,
             members: self.handle.status.borrow().configuration.clone(),
-            capabilities: CAPABILITIES,
+            capabilities: 0,
         }
     }
 
@@ -416,7 +409,6 @@ impl SimNode {
         }
         self.handle.store.note_peer(peer.id, peer.files_done);
         self.handle.freshness.note_peer(peer.id, peer.capabilities);
-        self.handle.upgrade_gate.add(&[(peer.id, peer.incarnation)]);
         self.handle.send(Event::PeerAt {
             id: peer.id,
             incarnation: peer.incarnation,
@@ -493,12 +485,6 @@ impl SimNode {
     ) -> Result<SimSession, Refused> {
         let staleness = Staleness::Within(bound);
         SimSession::open_for_reads(&self.handle, database, staleness, self.busy_timeout).await
-    }
-
-    /// Treats a peer as a node of a version without freshness queries, until its next handshake.
-    pub fn downgrade_peer(&self, peer: NodeId) {
-        let capabilities = CAPABILITIES & !SUPPORTS_FRESHNESS;
-        self.handle.freshness.note_peer(peer, capabilities);
     }
 
     /// Adds a member as a spare, which does not vote yet.

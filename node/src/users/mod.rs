@@ -86,8 +86,6 @@ enum Origin {
     Files,
     /// The leader, as a spare.
     Copy,
-    /// Nowhere: it is a spare, and the leader refuses to disclose them.
-    Withheld,
 }
 
 impl Users {

@@ -1,23 +1,18 @@
 //! The users on a spare, which has no current users database.
 //!
-//! A spare keeps a copy of the leader's users in memory, and confirms it before it authenticates a request. A leader of
-//! an earlier release does not provide copies, so the spare reads its users database like a client. If that leader
-//! requires a login, it grants the spare's connections no rights, and the spare leaves authentication to it.
+//! A spare keeps a copy of the leader's users in memory, and confirms it before it authenticates a request.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use ferrolite_client::Client;
 use ferrolite_consensus::{Index, NodeId};
-use ferrolite_users::schema::READ;
 use ferrolite_users::{Credentials, Directory};
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::Value;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
-use super::cache::HAS_TABLES;
 use super::{LoadedUsers, Origin, Users};
 use crate::messages::PeerMessage;
 use crate::messages::spare::{SpareMessage, UsersAnswer, UsersQuestion};
@@ -89,11 +84,6 @@ impl Users {
         self.handle.status.borrow().is_spare
     }
 
-    /// Whether this node is a spare that forwards requests unchecked, because only its leader can check them.
-    pub(crate) fn defers_to_leader(&self) -> bool {
-        self.known.borrow().origin == Origin::Withheld && self.is_spare()
-    }
-
     /// On a spare that has a leader, waits until the copy has every change from before this call.
     pub(super) async fn confirm_copy(&self, credentials: &Credentials) {
         let has_source = self
@@ -152,34 +142,6 @@ impl Users {
             let rows = decode(&answer.rows)?;
             let _reading = self.reading.lock().await;
             self.install(rows, answer.changed, answer.version, Origin::Copy);
-        }
-        Some(())
-    }
-
-    /// Updates the copy through a client of an older leader's users database.
-    pub(crate) async fn copy_with(&self, client: &Client) -> Option<()> {
-        let read = async {
-            let tables: Vec<Vec<Value>> = client.query(HAS_TABLES, ()).await?;
-            match tables.is_empty() {
-                true => Ok(Vec::new()),
-                false => client.query(READ, ()).await,
-            }
-        };
-        let rows = match read.await {
-            Ok(rows) => Some(rows),
-            Err(error) => match error.server_code()? {
-                ErrorCode::DQLITE_NOTFOUND => Some(Vec::new()),
-                ErrorCode::AUTH => None,
-                _ => return None,
-            },
-        };
-        let _reading = self.reading.lock().await;
-        let known = Arc::clone(&self.known.borrow());
-        match rows {
-            Some(rows) if known.origin == Origin::Copy && known.rows == rows => {}
-            Some(rows) => self.install(rows, self.applied(), self.next_number(), Origin::Copy),
-            None if known.origin == Origin::Withheld => {}
-            None => self.forget(Origin::Withheld),
         }
         Some(())
     }

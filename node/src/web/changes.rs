@@ -7,7 +7,6 @@ use ferrolite_wire::{ChangesFrom, Value};
 
 use super::session::http_failure;
 use crate::changes::{self, Feed, Filter};
-use crate::messages::SUPPORTS_FEED_HISTORY;
 use crate::replica::handle::Handle;
 use crate::sessions::failure;
 
@@ -34,7 +33,6 @@ pub(super) async fn stream(
     let mut feed = Feed::begin(handle, request).await.map_err(http_failure)?;
     loop {
         let next = feed.next().await.map_err(http_failure)?;
-        let is_bare = is_bare || is_upgrading(handle);
         for some in next.changes {
             // A value may be encoded in a single byte.
             let bytes = some.changes.len();
@@ -52,15 +50,4 @@ pub(super) async fn stream(
             return Ok(());
         }
     }
-}
-
-/// Whether a member is known to run an earlier release. It would reject a full position from a client that reconnects there, so event
-/// ids stay bare. A follower has current knowledge only of the leader.
-fn is_upgrading(handle: &Handle) -> bool {
-    let (status, peers) = (handle.status.borrow(), &handle.freshness);
-    let is_old = |id| peers.can_ask(id) && !peers.has_capability(id, SUPPORTS_FEED_HISTORY);
-    if !status.leads {
-        return status.leader_id().is_some_and(is_old);
-    }
-    status.members().iter().any(|member| is_old(member.id))
 }

@@ -42,16 +42,6 @@ pub(super) async fn issue(
     caller.begin_check();
     let (mut subject, is_unchecked) =
         Subject::of_request(Arc::clone(users), &caller.caller, &claim(credentials)).await;
-    if users.defers_to_leader() && !caller.caller.is_local {
-        // A spare forwards every request that needs these rights, and the leader checks its credentials.
-        let granted = Rights {
-            status: false,
-            cluster: false,
-            ..Rights::ALL
-        };
-        caller.end_check(true);
-        return Permit::new(credentials, None, forwarded.limit(granted)).provisional(true);
-    }
     // A proxy or a node of 0.1.0 does not describe the client whose rights have to be watched. A client without a name is then
     // anonymous, unless it has more rights than that: then it is local to the forwarding node, or a node itself.
     if let Some(client) = subject.forwarding_for(forwarded.user) {

@@ -4,7 +4,6 @@ use std::num::NonZero;
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -27,14 +26,6 @@ pub struct Row {
 impl Row {
     pub fn database(&self) -> &'static str {
         database(self.is_temporary)
-    }
-
-    /// Returns a name as it is stored in this row's schema table. No other node reads the temporary one.
-    pub fn spelled(&self, client: &SessionContext, name: &str) -> String {
-        match self.is_temporary {
-            true => name.to_owned(),
-            false => client.spelled(name),
-        }
     }
 
     pub fn is_virtual_table(&self) -> bool {

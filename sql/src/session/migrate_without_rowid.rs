@@ -49,7 +49,7 @@ impl Database {
         session.is_migrating = true;
         let tables = native_without_rowid(session.connection());
         let has_counters = sqlite_sequence::has_counters(session.connection());
-        let has_names = !self.has_small_names() && name_case::are_lowercase(session.connection())?;
+        let has_names = name_case::are_lowercase(session.connection())?;
         let stale = stale_indexes::tables(&session);
         if tables.is_empty() && stale.is_empty() && !has_counters && !has_names {
             return Ok(lock.map(|lock| (lock, transactions)));

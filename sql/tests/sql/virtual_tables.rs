@@ -67,21 +67,6 @@ fn an_unusable_table_can_be_dropped() {
     );
 }
 
-#[test]
-fn only_permanent_tables_need_the_support_of_all_members() {
-    let (_directory, database, mut session) = open();
-    run_all(&mut session, &[CREATE, "INSERT INTO f VALUES ('x')"]);
-    database.set_virtual_tables_allowed(false);
-    let refused = run(&mut session, "CREATE VIRTUAL TABLE g USING fts5(a)");
-    assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
-    run_all(
-        &mut session,
-        &["CREATE VIRTUAL TABLE temp.v USING fts5vocab(main, f, row)"],
-    );
-    assert_eq!(run(&mut session, "SELECT term FROM v").unwrap(), "x");
-    run_all(&mut session, &["DROP TABLE v"]);
-}
-
 /// SQLite's `total_changes()` includes the rows of shadow tables.
 #[test]
 fn a_transaction_adds_one_segment() {

@@ -11,14 +11,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolite_client::{Builder, Client};
+use ferrolite_client::Builder;
 use ferrolite_consensus::{Configuration, NodeId, Role};
-use ferrolite_users::schema;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::record::Record;
 use self::search::Leader;
-use crate::messages::{FreshnessMessage, PeerMessage, SUPPORTS_SPARES};
+use crate::messages::{FreshnessMessage, PeerMessage};
 use crate::peers::Addresses;
 use crate::replica::SpareView;
 use crate::replica::event::{Event, Status};
@@ -68,13 +67,6 @@ pub(super) struct Spare {
     pub(super) record: Option<Record>,
 }
 
-/// The leader that a spare follows.
-struct Following {
-    leader: Leader,
-    /// For the users of a leader that provides no copies.
-    client: Option<Client>,
-}
-
 impl Spare {
     /// Runs until the node stops.
     pub(super) async fn run(mut self) {
@@ -97,7 +89,7 @@ impl Spare {
             };
             // A notice holds until the node has a leader.
             is_notified &= self.handle.status.borrow().leader.is_none();
-            let Some(notified) = self.pause(interval, is_notified, &mut following).await else {
+            let Some(notified) = self.pause(interval, is_notified, following.as_ref()).await else {
                 return;
             };
             is_notified |= notified;
@@ -110,7 +102,7 @@ impl Spare {
         &self,
         interval: Duration,
         is_notified: bool,
-        following: &mut Option<Following>,
+        following: Option<&Leader>,
     ) -> Option<bool> {
         let mut status = self.handle.status.clone();
         let was_spare = status.borrow().is_spare;
@@ -147,7 +139,7 @@ impl Spare {
     }
 
     /// Asks for the leader and this node's role, and publishes the result. `before` is the status before that.
-    async fn follow(&self, known: Option<Following>, before: &Status) -> Option<Following> {
+    async fn follow(&self, known: Option<Leader>, before: &Status) -> Option<Leader> {
         let publish = |term, leader, members: &Configuration| {
             let members = members.clone();
             let view = SpareView {
@@ -157,16 +149,16 @@ impl Spare {
             };
             self.handle.send(Event::Spare(view, before.leader_messages));
         };
-        let Some(mut following) = self.find(known, before).await else {
+        let Some(following) = self.find(known, before).await else {
             if let Some(members) = before.configuration.as_ref().filter(|_| before.is_spare) {
                 publish(before.term, None, members);
             }
             return None;
         };
-        let (id, term) = (following.leader.id, following.leader.term);
-        let members = following.leader.members.clone();
+        let (id, term) = (following.id, following.term);
+        let members = following.members.clone();
         let role = members.member(self.handle.id).map(|own| own.role);
-        let is_unlisted = role.is_none() || self.is_replaced(&following.leader).await;
+        let is_unlisted = role.is_none() || self.is_replaced(&following).await;
         self.handle
             .spare_inbox
             .is_unlisted
@@ -184,7 +176,7 @@ impl Spare {
         if !was_following {
             publish(term, None, &members);
         }
-        let has_users = self.copy_users(&mut following).await;
+        let has_users = self.copy_users(&following).await;
         if !has_users && self.handle.status.borrow().is_spare {
             self.users.distrust_files();
         }
@@ -219,8 +211,8 @@ impl Spare {
     }
 
     /// The current leader: the known one if it still leads, or else the result of a search.
-    async fn find(&self, known: Option<Following>, status: &Status) -> Option<Following> {
-        if let Some(Following { leader, client }) = known {
+    async fn find(&self, known: Option<Leader>, status: &Status) -> Option<Leader> {
+        if let Some(leader) = known {
             let refreshed = tokio::select! {
                 biased;
                 refreshed = leader.refresh(self.timeout()) => refreshed,
@@ -228,7 +220,7 @@ impl Spare {
                 () = self.handle.spare_inbox.notice.notified() => None,
             };
             if let Some(leader) = refreshed {
-                return Some(Following { leader, client });
+                return Some(leader);
             }
         }
         let members = status.members().iter();
@@ -251,47 +243,27 @@ impl Spare {
                     || leader.cluster == Some(status.cluster)
                     || leader.members.member(self.handle.id).is_some())
         };
-        let leader = Leader::search(&self.clients, addresses, self.timeout(), is_ours).await?;
-        Some(Following {
-            leader,
-            client: None,
-        })
+        Leader::search(&self.clients, addresses, self.timeout(), is_ours).await
     }
 
     /// Updates the copy of the leader's users. Returns whether it has succeeded.
-    async fn copy_users(&self, following: &mut Following) -> bool {
-        let Following { leader, client } = following;
+    async fn copy_users(&self, leader: &Leader) -> bool {
         self.await_connection(leader.id).await;
-        let copy = async {
-            if self
-                .handle
-                .freshness
-                .has_capability(leader.id, SUPPORTS_SPARES)
-            {
-                return self.users.copy_from(leader.id).await;
-            }
-            if client.is_none() {
-                // Unlike other reads, a stale read does not create its database.
-                let clients = self.clients.clone().servers([leader.address()]);
-                let clients = clients.database(format!("{}?stale", schema::DATABASE));
-                *client = clients.max_connections(1).connect().await.ok();
-            }
-            self.users.copy_with(client.as_ref()?).await
-        };
+        let copy = self.users.copy_from(leader.id);
         let copied = self.users.confirmations.run(timeout(self.timeout(), copy));
         matches!(copied.await, Ok(Some(())))
     }
 
-    /// Waits a limited time until a peer has announced its capabilities, which it does when it connects to this node.
+    /// Waits a limited time until a peer has connected to this node.
     async fn await_connection(&self, peer: NodeId) {
-        if self.handle.freshness.can_ask(peer) {
+        if self.handle.freshness.has_connected(peer) {
             return;
         }
-        // Every release responds to this query.
+        // The response makes it connect.
         let probe = PeerMessage::Freshness(FreshnessMessage::WhichDomain);
         self.handle.send(Event::Send(peer, probe));
         let deadline = Instant::now() + self.timeout();
-        while !self.handle.freshness.can_ask(peer) {
+        while !self.handle.freshness.has_connected(peer) {
             tokio::select! {
                 () = sleep(CONNECTION_POLL_INTERVAL) => {}
                 () = sleep_until(deadline) => return,

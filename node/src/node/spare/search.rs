@@ -44,10 +44,6 @@ enum Answer {
 }
 
 impl Leader {
-    pub(super) fn address(&self) -> &str {
-        self.connection.address()
-    }
-
     /// Asks again. Returns `None` if the node no longer leads, or does not respond within `limit`.
     pub(super) async fn refresh(self, limit: Duration) -> Option<Self> {
         match timeout(limit, ask(self.connection)).await.ok()?? {

@@ -15,8 +15,8 @@ use ferrolite_wal::Record;
 
 use super::fence::Fence;
 use super::terms::{self, Terms};
+use crate::messages::PeerMessage;
 use crate::messages::history::{HistoryBody, HistoryMessage, MAX_SAMPLES, Sample};
-use crate::messages::{PeerMessage, SUPPORTS_HISTORY_CHECK};
 use crate::replica::Replica;
 use crate::storage::log_writer::Work;
 
@@ -73,14 +73,9 @@ impl Replica {
         }
     }
 
-    /// Whether there is something to check against this leader, and it supports the check.
-    fn checks(&self, leader: NodeId) -> bool {
-        self.halted.is_none()
-            && self.raft.last_index() > 0
-            && self
-                .node
-                .freshness
-                .has_capability(leader, SUPPORTS_HISTORY_CHECK)
+    /// Whether there is something to check against a leader.
+    fn checks(&self) -> bool {
+        self.halted.is_none() && self.raft.last_index() > 0
     }
 
     /// Whether `node` can be the leader of `term`, and no later term is known.
@@ -120,9 +115,7 @@ impl Replica {
             return Some(message);
         }
         let Some(matched) = self.match_index(&message.body).filter(|_| {
-            message.cluster == self.raft.cluster()
-                && self.may_lead(leader, term)
-                && self.checks(leader)
+            message.cluster == self.raft.cluster() && self.may_lead(leader, term) && self.checks()
         }) else {
             return Some(message);
         };
@@ -147,7 +140,7 @@ impl Replica {
         }
         let term = self.raft.term();
         if self.history.check_of(from, term).is_none() {
-            if !self.checks(from) {
+            if !self.checks() {
                 return;
             }
             self.begin_check(now, from, term, 0);

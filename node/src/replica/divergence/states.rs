@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use ferrolite_consensus::{Body, Entry, Event as Input, Index, Message, NodeId, Term};
 
 use super::fence::Fence;
+use crate::messages::PeerMessage;
 use crate::messages::history::{HistoryBody, HistoryMessage};
-use crate::messages::{PeerMessage, SUPPORTS_STATES};
 use crate::replica::Replica;
 use crate::storage::proof::chain::Link;
 
@@ -98,15 +98,13 @@ impl Replica {
 
     /// Reports the rejected entry `index` to a leader that has committed up to `commit`.
     fn object(&mut self, now: u64, leader: NodeId, term: Term, index: Index, commit: Index) {
-        if self.node.freshness.has_capability(leader, SUPPORTS_STATES) {
-            let message = HistoryMessage {
-                cluster: self.raft.cluster(),
-                term,
-                matched: index,
-                body: HistoryBody::Mismatch,
-            };
-            self.messages.push((leader, PeerMessage::History(message)));
-        }
+        let message = HistoryMessage {
+            cluster: self.raft.cluster(),
+            term,
+            matched: index,
+            body: HistoryBody::Mismatch,
+        };
+        self.messages.push((leader, PeerMessage::History(message)));
         if commit >= index {
             self.fence(now, Fence::OtherState { index });
         }

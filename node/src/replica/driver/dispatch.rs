@@ -100,7 +100,6 @@ impl Replica {
             PeerMessage::Freshness(message) => self.peer_freshness(now, from, message),
             PeerMessage::Spare(message) => self.peer_spare(from, message),
             // The transport handles gossip.
-            PeerMessage::Upgraded(_) => {}
         }
     }
 

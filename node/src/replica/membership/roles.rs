@@ -351,7 +351,7 @@ impl Replica {
     fn ask_domains(&mut self, now: u64) {
         for peer in self.raft.peers() {
             let domain = self.roles.domains.entry(peer.id).or_default();
-            if now >= domain.ask_at && self.node.freshness.can_ask(peer.id) {
+            if now >= domain.ask_at && self.node.freshness.has_connected(peer.id) {
                 domain.ask_at = now.saturating_add(DOMAIN_QUERY_INTERVAL_MS);
                 let question = PeerMessage::Freshness(FreshnessMessage::WhichDomain);
                 self.messages.push((peer.id, question));

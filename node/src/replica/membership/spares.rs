@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use crate::messages::spare::{SpareMessage, UsersAnswer, UsersQuestion};
-use crate::messages::{PageMessage, PeerMessage, SUPPORTS_SPARES};
+use crate::messages::{PageMessage, PeerMessage};
 use crate::replica::Replica;
 
 /// Interval between a leader's attempts to reach the spares that it has not notified yet.
@@ -55,7 +55,7 @@ pub(in crate::replica) struct Spares {
     news: (Term, Index),
     /// The spares at that time.
     notified: Vec<NodeId>,
-    /// Spares that have not connected yet, so that their capabilities are unknown.
+    /// Spares that have not connected yet, so that a notice may not reach them.
     unknown: Vec<NodeId>,
     retry_at: u64,
 }
@@ -141,10 +141,10 @@ impl Replica {
             self.spares.retry_at = now.saturating_add(RETRY_INTERVAL_MS);
         }
         for id in due.into_iter().filter(|id| *id != self.node.id) {
-            if self.node.freshness.has_capability(id, SUPPORTS_SPARES) {
+            if self.node.freshness.has_connected(id) {
                 let notice = PeerMessage::Spare(SpareMessage::Notice);
                 self.messages.push((id, notice));
-            } else if !self.node.freshness.can_ask(id) && members.member(id).is_some() {
+            } else if members.member(id).is_some() {
                 self.spares.unknown.push(id);
                 if retries {
                     // A node without a leader connects to any node that has contacted it.

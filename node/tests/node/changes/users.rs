@@ -238,8 +238,8 @@ fn framed(body: &[u8]) -> BytesMut {
     frame
 }
 
-/// Performs the handshake of node 9 with node 1, announcing these capabilities.
-async fn greet(node: &Node, address: &str, abilities: u16) -> TcpStream {
+/// Performs the handshake of node 9 with node 1, announcing these capabilities. Returns the answer.
+async fn greet(node: &Node, address: &str, abilities: u16) -> Vec<u8> {
     let mut stream = TcpStream::connect(node.address()).await.unwrap();
     let mut out = BytesMut::new();
     out.put_slice(&Version::One.encode());
@@ -256,17 +256,16 @@ async fn greet(node: &Node, address: &str, abilities: u16) -> TcpStream {
     }
     out.unsplit(framed(&hello));
     stream.write_all(&out).await.unwrap();
-    let mut answer = [0; 9];
+    let mut answer = vec![0; stream.read_u32_le().await.unwrap() as usize + 4];
     stream.read_exact(&mut answer).await.unwrap();
-    assert_eq!(answer[..], framed(&[1])[..], "it is welcome");
-    stream
+    answer.split_off(4)
 }
 
-/// No user is recorded while a member runs an earlier release, which would reject a log that names users.
+/// Users are recorded although a member has never connected. A peer before the previous release, which would reject such a log, is refused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn users_are_not_logged_with_an_older_member() {
-    const BEFORE: u16 = 5;
-    const KNOWS_USERS: u16 = 8;
+async fn users_are_logged_while_a_member_is_silent() {
+    const PREVIOUS_RELEASE: u16 = 0x1d6d;
+    const THE_ONE_BEFORE: u16 = 0x016d;
     let root = tempfile::tempdir().unwrap();
     let node = start(&builder(1, root.path(), Options::default()).bootstrap()).await;
     let nobody = client(node.address()).await;
@@ -297,15 +296,14 @@ async fn users_are_not_logged_with_an_older_member() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     ada.add(9, &address).await.unwrap();
-    assert_eq!(teller().await, None, "nothing is known of the new member");
-    for abilities in [BEFORE | KNOWS_USERS, BEFORE] {
-        let _greeted = greet(&nodes[0], &address, abilities).await;
-        let knows = abilities & KNOWS_USERS != 0;
-        eventually("the leader goes by what the member can", async || {
-            (teller().await.is_some() == knows).then_some(())
-        })
-        .await;
-    }
+    assert_eq!(teller().await.as_deref(), Some("ada"));
+    let refusal = greet(&nodes[0], &address, THE_ONE_BEFORE).await;
+    let refusal = String::from_utf8(refusal).unwrap();
+    assert!(
+        refusal.starts_with('\0') && refusal.contains("upgrade all nodes to 0.3.0 first"),
+        "{refusal}"
+    );
+    assert_eq!(greet(&nodes[0], &address, PREVIOUS_RELEASE).await, [1]);
     ada.remove(9).await.unwrap();
     assert_eq!(teller().await.as_deref(), Some("ada"));
     for node in nodes {

@@ -16,7 +16,6 @@ mod sql;
 mod state;
 mod statements;
 mod streams;
-mod upgrade_gate;
 use std::path::Path;
 
 use ferrolite_node::{Node, NodeBuilder, Options};

@@ -199,16 +199,15 @@ impl Definition {
             // IF NOT EXISTS: the object already existed.
             return Ok(());
         };
-        let spelled = made.spelled(client, name);
         let table = match (made.kind.as_str(), on) {
             ("index", _) => table_name(connection, made)?,
-            (_, Some(on)) => Some(made.spelled(client, on)),
-            _ => Some(spelled.clone()),
+            (_, Some(on)) => Some(on.clone()),
+            _ => Some(name.clone()),
         };
         for row in new {
             let mut wanted = row.clone();
             if row.rowid == made.rowid {
-                wanted.name.clone_from(&spelled);
+                wanted.name.clone_from(name);
                 if let Some(engine_text) = &row.sql {
                     wanted.sql = match text {
                         // The dialect has already supplied the text.
@@ -258,7 +257,7 @@ impl Definition {
                 nested(connection, &create, &[])?;
             }
             if !made.is_temporary {
-                sqlite_sequence::name_counter(connection, &spelled)?;
+                sqlite_sequence::name_counter(connection, name)?;
             }
         }
         Ok(())

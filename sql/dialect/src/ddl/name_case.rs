@@ -1,5 +1,4 @@
-//! Restoring the case of names in a schema that was written by or for nodes that support only lower-case names; see the
-//! [crate documentation](crate#names).
+//! Restoring the case of names in a schema in which an earlier release has stored them in lower case.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -216,13 +216,6 @@ impl Change {
     }
 
     fn insert_row(&self, client: &SessionContext, sql: &str) -> Result {
-        if !self.is_temporary() && !client.allows_virtual_tables() {
-            return Err(Error::Refused(
-                "virtual tables cannot be created until all cluster members support them; upgrade or remove older \
-                 members, and start any member that has not connected yet"
-                    .to_owned(),
-            ));
-        }
         let Definition { schema, name, .. } = self.definition();
         let insert = format!("INSERT INTO {schema}.sqlite_schema VALUES ('table', ?1, ?1, 0, ?2)");
         let values = [text_value(name), text_value(&loadable_text(sql)?)];

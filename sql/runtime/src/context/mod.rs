@@ -117,20 +117,6 @@ impl SessionContext {
         })
     }
 
-    /// Returns a name as it is currently written into the schema.
-    pub fn spelled(&self, name: &str) -> String {
-        if self.rewritten.has_small_names() {
-            name.to_ascii_lowercase()
-        } else {
-            name.to_owned()
-        }
-    }
-
-    /// Returns whether a virtual table may be created in the main schema.
-    pub fn allows_virtual_tables(&self) -> bool {
-        self.rewritten.allows_virtual_tables()
-    }
-
     /// Returns the client's settings.
     pub fn settings(&self) -> MutexGuard<'_, Settings> {
         self.settings.lock()
@@ -140,7 +126,7 @@ impl SessionContext {
         let mut settings = self.settings();
         settings.set(change);
         self.settings_matter
-            .store(settings.matter(), Ordering::Relaxed);
+            .store(settings.affect_statements(), Ordering::Relaxed);
     }
 
     /// Whether the client has switched on a setting that affects statements and is off by default.

@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use limbo_core::PrepareContext;
@@ -46,30 +45,9 @@ pub struct ChangedObjects {
 pub struct RewrittenSchemas {
     /// The schemas whose stored ASTs are rewritten.
     schemas: Mutex<Vec<Weak<Schema>>>,
-    /// New names are written in lower case; see `name_case`.
-    small_names: AtomicBool,
-    /// Some member of the cluster cannot open a database that has a virtual table.
-    refuses_virtual_tables: AtomicBool,
 }
 
 impl RewrittenSchemas {
-    pub fn write_small_names(&self, small: bool) {
-        self.small_names.store(small, Ordering::Relaxed);
-    }
-
-    pub fn has_small_names(&self) -> bool {
-        self.small_names.load(Ordering::Relaxed)
-    }
-
-    pub fn allow_virtual_tables(&self, allowed: bool) {
-        self.refuses_virtual_tables
-            .store(!allowed, Ordering::Relaxed);
-    }
-
-    pub(super) fn allows_virtual_tables(&self) -> bool {
-        !self.refuses_virtual_tables.load(Ordering::Relaxed)
-    }
-
     pub(crate) fn has(&self, schema: &Arc<Schema>) -> bool {
         let known = self.schemas.lock();
         known

@@ -227,22 +227,18 @@ fn what_is_stored_is_read_again() {
     }
 }
 
-/// Rolling upgrades: an older node that drops an object whose name is not in lower case would leave its schema row
-/// behind.
+/// The fixture was written by 0.3.0 while a voter was down, with `CREATE TABLE "Item"`, `CREATE INDEX "ByA"`, `CREATE VIEW "All"` and
+/// `RENAME TO "Parts"`.
 #[test]
-fn names_are_lowercase_during_an_upgrade() {
-    let (directory, database, mut session) = open();
-    database.set_lowercase_names(true);
-    for sql in [
-        r#"CREATE TABLE "Item"(id INTEGER PRIMARY KEY AUTOINCREMENT, a UNIQUE)"#,
-        r#"CREATE INDEX "ByA" ON "Item"(a)"#,
-        r#"CREATE VIEW "All" AS SELECT a FROM "Item""#,
-        "INSERT INTO item(a) VALUES (1)",
-        r#"CREATE TABLE part("X")"#,
-        r#"ALTER TABLE part RENAME TO "Parts""#,
-    ] {
-        run(&mut session, sql).unwrap();
-    }
+fn lowercase_names_of_an_earlier_release_are_restored() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::copy(
+        "tests/fixtures/lowercase-names.sqlite",
+        directory.path().join("a"),
+    )
+    .unwrap();
+    let database = opened(&directory);
+    let mut session = database.connect().unwrap();
     let names = "SELECT name, tbl_name FROM sqlite_schema WHERE name <> 'sqlite_sequence'";
     let small = "item|item sqlite_autoindex_item_1|item bya|item all|all parts|parts";
     assert_eq!(run(&mut session, names).unwrap(), small);
@@ -250,7 +246,6 @@ fn names_are_lowercase_during_an_upgrade() {
     assert_eq!(run(&mut session, counters).unwrap(), "item|1");
     drop(session);
 
-    let database = reopened(&directory, &database);
     let (lock, transactions) = database.migrate().unwrap().unwrap();
     assert_eq!(transactions.len(), 1);
     drop(lock);

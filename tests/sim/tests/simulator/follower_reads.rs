@@ -267,21 +267,3 @@ fn reads_continue_after_a_snapshot() {
         assert_refused(lost, ErrorCode::BUSY_SNAPSHOT, "lost its snapshot");
     });
 }
-
-/// Under a leader without the capability, a follower sends no query and states the reason at once.
-#[test]
-fn an_old_leader_is_not_asked() {
-    simulate(async {
-        let cluster = Cluster::start().await;
-        let mut reader = open(&cluster, FOLLOWER).await.unwrap();
-        cluster.machine(FOLLOWER).node.downgrade_peer(LEADER);
-        cluster.queries.take();
-        let begun = Instant::now();
-        let read = number(&mut reader, COUNT).await;
-        assert_refused(read, ErrorCode::BUSY_TOO_STALE, "older version");
-        assert_eq!(
-            (begun.elapsed(), cluster.queries.get()),
-            (Duration::ZERO, 0)
-        );
-    });
-}

@@ -52,7 +52,7 @@ pub(super) fn table(editor: &Editor<'_>, new: &Name) -> Result {
             "UPDATE {}.sqlite_sequence SET name = ?1 WHERE name = ?2 COLLATE NOCASE",
             target.database()
         );
-        let name = target.spelled(client, new.as_str());
+        let name = new.as_str().to_owned();
         nested(
             connection,
             &rename,
@@ -184,7 +184,7 @@ impl Renamer<'_> {
             if row.is_virtual_table() {
                 renamed.sql = renamed.sql.as_deref().map(loadable_text).transpose()?;
             }
-            renamed.table = row.spelled(editor.client, self.new.as_str());
+            self.new.as_str().clone_into(&mut renamed.table);
             match (row.kind.as_str(), &row.sql) {
                 ("table", _) => renamed.name.clone_from(&renamed.table),
                 (_, None) => renamed.name = automatic_name(&row.name, &renamed.table),
