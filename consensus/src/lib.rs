@@ -161,7 +161,6 @@ extern crate alloc;
 mod action;
 mod codec;
 mod configuration;
-mod deprecated;
 mod election;
 mod entry;
 mod error;

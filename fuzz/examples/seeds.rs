@@ -171,7 +171,7 @@ fn consensus() -> Outcome {
         Member::new(3, Role::Spare, ""),
     ];
     let plain = Configuration::new(members)?;
-    let joint = plain.towards(vec![Member::new(2, Role::Voter, "b:1")])?;
+    let joint = plain.transition_to(vec![Member::new(2, Role::Voter, "b:1")])?;
     let position = Position::new(9, 2);
     let entry = |index, kind, payload: Bytes| Entry {
         index,
@@ -317,11 +317,11 @@ fn frames() -> Outcome {
     let mut changed = noise.clone();
     changed[40..60].fill(9);
     changed[300..302].fill(0);
-    let mut difference = writer()?.leaning(2);
+    let mut difference = writer()?.with_deltas(2);
     difference.push_image(5, &changed, Previous::Image(base))?;
     difference.push(6, &[7; 512])?;
     seed("wal_frames", "difference", &difference.finish(9))?;
-    seed("wal_frames", "leaning", &writer()?.leaning(9).finish(1))?;
+    seed("wal_frames", "leaning", &writer()?.with_deltas(9).finish(1))?;
     let pages = [3, 9, 4, b'n', b'a', b'm', b'e', 1, 0, 0, 0, 2, 0, 0, 0, 1];
     let pages = [&pages[..], &[1, 5, 1, 2, 3, 4, 5, 2, 0, 1, 3, 9, 9, 9]].concat();
     seed("wal_frames", "pages", &pages)?;

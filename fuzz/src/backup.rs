@@ -134,7 +134,7 @@ pub fn backup_names(data: &[u8]) {
     let last = data.rsplit(|byte| *byte == b'\n').next();
     let oldest = u64::from(Tape::new(last.unwrap_or_default()).long());
     for archive in Catalogue::new(objects).archives() {
-        for trouble in archive.troubles() {
+        for trouble in archive.defects() {
             assert!(!trouble.to_string().is_empty());
         }
         let spans = archive.spans();

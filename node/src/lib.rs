@@ -178,13 +178,6 @@ pub use storage::encryption;
 pub use storage::{inspection, recovery};
 pub use sys::descriptors::raise_descriptor_limit;
 
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use WarningRecorder as RemembersWarnings;
-#[cfg(feature = "webhook")]
-#[doc(hidden)]
-pub use WebhookConfig as Posts;
-
 /// Compiles the README's example as a doctest.
 #[cfg(all(doctest, feature = "default"))]
 #[doc = include_str!("../../README.md")]

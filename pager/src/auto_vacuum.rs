@@ -110,7 +110,3 @@ impl FreedPages {
         Some(image)
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::FreedPages as Freed;

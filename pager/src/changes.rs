@@ -270,7 +270,3 @@ impl<'t> Changes<'t> {
         rows::read(self.version(when), location, record)
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{ChangeCache as Known, RowLocation as Place};

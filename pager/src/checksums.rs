@@ -126,10 +126,3 @@ pub(crate) fn read_header(
         _ => Header::Damaged,
     })
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{
-    CHECKSUMS_SUFFIX as SUMS_SUFFIX, CHECKSUMS_VERSION as SUMS_VERSION, PageChecksum as PageSum,
-    page_checksum as page_sum,
-};

@@ -65,7 +65,6 @@ pub mod changes;
 pub mod checksums;
 pub mod content;
 mod corruption;
-mod deprecated;
 pub mod directory;
 pub mod error;
 pub mod format;
@@ -93,7 +92,3 @@ pub use scrub::{ScrubReport, Scrubber};
 pub use snapshot::{
     PendingInstall, SnapshotSink, SnapshotSource, discard, pending_install, pending_install_in,
 };
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{CorruptPage as Rot, ScrubReport as Scrubbed, checksums as sums};

@@ -175,7 +175,3 @@ fn check_page(
         },
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::ScrubReport as Scrubbed;

@@ -211,7 +211,3 @@ fn sound<S: Source + ?Sized>(source: &S, report: Report) -> Result<Report, Error
         }),
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{InvalidText as ForeignText, InvalidTexts as ForeignTexts};

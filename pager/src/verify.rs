@@ -478,7 +478,3 @@ impl Verifier<'_> {
         Ok(())
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{Location as Place, VerifyReport as Verified};

@@ -27,11 +27,8 @@
 //!
 //! # Names
 //!
-//! The schema stores names as they were written, like SQLite. Releases up to 0.1 write and look up only lower-case
-//! names. If such a node drops an object whose name has capitals, the schema row remains and points to pages that are
-//! later reused. As long as such a node may become the leader, new names are therefore
-//! [stored in lower case](Database::set_lowercase_names). The original names are restored when the database is next
-//! [migrated](Database::migrate).
+//! The schema stores names as they were written, like SQLite. Earlier releases could store them in lower case; the original
+//! names are restored when the database is [migrated](Database::migrate).
 //!
 //! # Example
 //!
@@ -62,7 +59,6 @@
 mod apply;
 pub mod convert;
 mod database;
-mod deprecated;
 pub mod import_check;
 mod page_snapshot;
 mod parameters;
@@ -74,10 +70,6 @@ pub use crate::apply::{
     Applier, NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, schema_cookie, schema_format,
 };
 pub use crate::database::Database;
-#[doc(hidden)]
-pub use crate::deprecated::{Copy, Surroundings, foreign};
-#[allow(deprecated)]
-pub use crate::deprecated::{Ticket, Turn, TurnLine};
 pub use crate::page_snapshot::PageSnapshot;
 pub use crate::rewriter::Rewriter;
 pub use crate::session::{

@@ -43,9 +43,6 @@ pub use crate::sys::{FileExt, is_removed, remove_file};
 #[doc(hidden)]
 pub use crate::sys::{private_directory_builder, private_file_options};
 
-#[doc(hidden)]
-pub use wait_for_descriptor as once_there_is_a_descriptor;
-
 /// The size of a file system, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {

@@ -17,7 +17,7 @@
 //! ```
 //!
 //! All integers are little-endian. The user is the one that committed the transaction, and is reported to change
-//! subscribers. Older versions reject bit 3, so it is set only when all members support it.
+//! subscribers.
 //!
 //! | encoding | data |
 //! |---|---|
@@ -92,9 +92,6 @@ pub use part::{Frame, Part, PartHeader};
 pub use read::{page_at, resolve};
 pub use transition::{DatabaseState, Transition};
 pub use writer::{Base, PartWriter, Placed, Previous};
-
-#[doc(hidden)]
-pub use self::{Delta as Difference, ENCODING_DELTA as ENCODING_DIFFERENCE};
 
 const VERSION: u8 = 1;
 const KIND_TRANSACTION: u8 = 1;

@@ -55,7 +55,6 @@
 pub mod backend;
 #[doc(hidden)]
 pub mod bytes_le;
-mod deprecated;
 pub mod error;
 #[doc(hidden)]
 pub mod format;

@@ -74,9 +74,6 @@ use frames::{Body, Frames, Slot};
 use spill::Spill;
 pub use transaction::{StagedPage, TakenTransaction};
 
-#[doc(hidden)]
-pub use FrameLocation as FramePlace;
-
 /// Size of the WAL file's header, in bytes.
 pub const WAL_HEADER_BYTES: usize = 32;
 /// Size of a WAL frame's header, in bytes.

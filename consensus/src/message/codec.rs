@@ -63,9 +63,6 @@ pub fn encode_vectored(message: &Message) -> (Bytes, Bytes) {
     (Bytes::from(out), data)
 }
 
-#[doc(hidden)]
-pub use encode_vectored as encode_in_two;
-
 fn encode_split(message: &Message) -> (Vec<u8>, Bytes) {
     let mut out = Vec::with_capacity(encoded_len_estimate(&message.body));
     out.put_u8(VERSION);

@@ -104,7 +104,7 @@ pub fn pager_changes(data: &[u8]) {
             row_id.map(|row_id| (row_id, record.clone()))
         };
         let gone: Vec<_> = found
-            .gone()
+            .deleted()
             .take(MAX_CHANGES)
             .map(|place| read(When::Before, place))
             .collect();
@@ -114,7 +114,7 @@ pub fn pager_changes(data: &[u8]) {
             .map(|(from, to)| (read(When::Before, from), read(When::After, to)))
             .collect();
         let come: Vec<_> = found
-            .come()
+            .inserted()
             .take(MAX_CHANGES)
             .map(|place| read(When::After, place))
             .collect();

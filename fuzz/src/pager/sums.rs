@@ -93,7 +93,7 @@ pub fn pager_sums(data: &[u8]) {
                     );
                 }
             }
-            Err(error) => assert!(error.is_rot(), "{error}"),
+            Err(error) => assert!(error.is_corrupt_page(), "{error}"),
         }
     }
     let list = [("a".to_owned(), Arc::clone(&file))];

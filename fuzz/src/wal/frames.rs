@@ -53,9 +53,9 @@ fn read_part(part: &Part, data: &[u8]) {
     // Deltas need a base. With an arbitrary base, the result is the intended page or an error.
     for frame in part.frames() {
         let mut page = vec![0x5a; part.page_size() as usize];
-        let difference = frame.difference(part.page_size());
+        let difference = frame.delta(part.page_size());
         if let Ok(Some(difference)) = &difference {
-            assert!(part.leans(), "an anchor has no differences");
+            assert!(part.allows_deltas(), "an anchor has no differences");
             assert!((1..=MAX_DEPTH).contains(&difference.depth()));
             for index in [1, 2, 1000, u64::MAX] {
                 let base = difference.base(index).map(|base| base.index);
@@ -65,7 +65,7 @@ fn read_part(part: &Part, data: &[u8]) {
             difference.apply(&mut page);
             difference.apply(&mut page[..1]);
         }
-        let changed = frame.change(&mut page).is_ok();
+        let changed = frame.apply_delta(&mut page).is_ok();
         assert!(!changed || matches!(difference, Ok(Some(_))));
     }
     let pages: Vec<_> = part
@@ -102,7 +102,7 @@ fn write_parts(tape: &mut Tape<'_>) {
     let mut writer = PartWriter::new(&name, page_size, id).expect("the name is short");
     let leans = tape.byte() % 4 > 0;
     if leans {
-        writer = writer.leaning(2);
+        writer = writer.with_deltas(2);
     }
     let (mut pages, mut parts, mut bases) = (Vec::new(), Vec::new(), BTreeMap::new());
     let receipts = tape.rest();
@@ -263,7 +263,7 @@ fn same_pages(parts: &[Bytes], pages: &[(u32, Vec<u8>)], bases: &BTreeMap<usize,
         assert_eq!(part.number() as usize, nth);
         assert_eq!(part.is_last(), nth + 1 == parts.len());
         for frame in part.frames() {
-            let place = frame.place(7);
+            let place = frame.location(7);
             let at = place.offset as usize;
             assert!(at + place.len as usize <= bytes.len() && at > 36);
             assert_eq!((place.index, place.encoding), (7, frame.encoding()));
@@ -273,7 +273,7 @@ fn same_pages(parts: &[Bytes], pages: &[(u32, Vec<u8>)], bases: &BTreeMap<usize,
                 None => frame.page(part.page_size()),
                 Some(base) => {
                     let mut page = base.clone();
-                    frame.change(&mut page).map(|()| page)
+                    frame.apply_delta(&mut page).map(|()| page)
                 }
             };
             let page = page.expect("what was written is read");

@@ -48,7 +48,6 @@ mod bucket;
 mod catalogue;
 mod chain;
 mod config;
-mod deprecated;
 mod error;
 mod history;
 pub mod http;
@@ -72,11 +71,3 @@ pub use history::{History, InvalidHistory};
 pub use name::{Cluster, End, InvalidName, LogRange, MAX_ENTRIES, Name, Part, Snapshot};
 pub use object::{Codec, EncodedObject, Entry, Key, MAX_CONTENT_BYTES, Summary};
 pub use time::{CLOCK_TOLERANCE, InvalidTime, Time};
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{
-    BucketFuture as Answer, Defect as Trouble, EncodedObject as Piece, InvalidName as NotAName,
-    InvalidTime as NotATime, Location as Place, LogRange as Stretch, PlanError as Refusal,
-    RestorePoint as Moment,
-};

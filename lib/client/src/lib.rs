@@ -129,9 +129,6 @@ pub use stale::{ReadClient, StaleClient, Staleness};
 pub use statement::Statement;
 pub use stream::RowStream;
 pub use transaction::{Transaction, TransactionMode};
-/// The former name of [`ConversionOptions`].
-#[doc(hidden)]
-pub use transfer::ConversionOptions as Concessions;
 pub use transfer::{
     ConversionOptions, Export, ExportChunk, ImportOptions, ImportProgress, TransferProgress,
 };

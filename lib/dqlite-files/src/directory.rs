@@ -109,13 +109,6 @@ impl Directory {
         self.log.torn_write.as_ref()
     }
 
-    // The former name, kept for compatibility.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn cut_off(&self) -> Option<&Location> {
-        self.torn_write()
-    }
-
     /// Returns the sorted names of the databases. This reads all databases.
     ///
     /// # Errors

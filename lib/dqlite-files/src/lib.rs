@@ -59,7 +59,3 @@ pub use error::{Error, Location, Result};
 pub use members::{Member, Role};
 pub use metadata::Vote;
 pub use wal::Checksum as WalChecksum;
-
-// The former name, kept for compatibility.
-#[doc(hidden)]
-pub use self::Location as Place;

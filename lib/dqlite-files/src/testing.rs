@@ -288,7 +288,3 @@ fn checksum(bytes: &[u8]) -> u32 {
         })
     })
 }
-
-// The former name, kept for compatibility.
-#[doc(hidden)]
-pub use self::compressed as packed;

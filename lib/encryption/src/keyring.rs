@@ -308,14 +308,6 @@ impl Keyring {
         }
     }
 
-    /// The former name of [`file_layer`](Self::file_layer). The size of a cache no longer applies.
-    ///
-    /// # Errors
-    /// As for that method.
-    pub fn layer(&self, _cache_bytes: usize) -> Result<Layer, Error> {
-        self.file_layer()
-    }
-
     /// The cipher of the data key.
     #[must_use]
     pub fn cipher(&self) -> Cipher {

@@ -20,7 +20,6 @@ mod compatibility;
 mod connection;
 mod cross_origin;
 mod delivery;
-mod deprecated;
 mod erased;
 mod execution;
 mod forward;
@@ -51,8 +50,6 @@ mod upload;
 pub use self::access::{AccessLevel, Credentials, Forwarded, Rights};
 pub use self::compatibility::Compatibility;
 pub use self::cross_origin::Browsers;
-#[doc(hidden)]
-pub use self::deprecated::*;
 pub use self::limits::Limits;
 pub use self::metrics::{Family, Kind, Sample};
 pub use self::node::{

@@ -17,7 +17,6 @@
 
 pub mod address;
 mod busy_poll;
-mod deprecated;
 pub mod dial;
 pub mod liveness;
 mod memory;

@@ -30,7 +30,5 @@ pub use issue::{Authority, Issued, Purpose, shared};
 pub use pem::normalize_pem;
 pub use provider::provider;
 pub use rustls;
-#[doc(hidden)]
-pub use sniff::DetectedProtocol as Opening;
 pub use sniff::{DetectedProtocol, NO_TLS};
 pub use source::{CertificateSource, Pem};

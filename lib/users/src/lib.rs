@@ -21,8 +21,6 @@ mod bearer;
 #[cfg(feature = "authentication")]
 mod credential_cache;
 mod credentials;
-#[cfg(feature = "authentication")]
-mod deprecated;
 mod directory;
 #[cfg(feature = "authentication")]
 mod jwt;
@@ -41,9 +39,6 @@ mod token;
 
 pub use bearer::{Bearer, Key};
 pub use credentials::Credentials;
-#[cfg(feature = "authentication")]
-#[doc(hidden)]
-pub use deprecated::{Claim, Guesses, Person, Remembered, TooMany, Unproven};
 pub use directory::{Directory, Principal};
 pub use rights::{Grants, Level, Rights};
 #[cfg(feature = "authentication")]

@@ -8,9 +8,6 @@ use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 use argon2::{Algorithm, Argon2, Params};
 
-#[doc(hidden)]
-pub use self::MAX_BYTES as MOST_BYTES;
-
 /// The maximum password length. Longer passwords are rejected without being hashed.
 pub const MAX_BYTES: usize = 4096;
 /// A hash that matches no known password, and takes as long to verify as a new hash.

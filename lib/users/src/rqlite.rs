@@ -17,8 +17,6 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-#[doc(hidden)]
-pub use self::ImportedUser as Taken;
 use crate::rights::Level;
 use crate::schema::EVERY;
 

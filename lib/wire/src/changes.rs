@@ -112,13 +112,6 @@ impl RowChange {
             (Some(_), None) => "delete",
         }
     }
-
-    // The former name, kept for compatibility.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn deed(&self) -> &'static str {
-        self.operation()
-    }
 }
 
 impl Changes {
@@ -161,7 +154,3 @@ impl Changes {
         encoding::decode(bytes).ok_or(WireError::Changes)
     }
 }
-
-// The former name, kept for compatibility.
-#[doc(hidden)]
-pub use self::InvalidBarePosition as NoPosition;

@@ -47,8 +47,6 @@ pub use ferrolite_backup::{
     Archive, Bucket, Catalogue, ClockStep, Cluster, Config, Conflict, Defect, History, Location,
     PlanError, RestorePoint, Span, Target, Time, duration,
 };
-#[doc(hidden)]
-pub use ferrolite_backup::{Moment, Place, Refusal, Trouble};
 
 pub use self::check::Checked;
 pub use self::rebuild::{Database, Rebuilt};

@@ -93,7 +93,7 @@ pub struct Verified {
     /// acknowledged.
     pub torn_bytes: u64,
     /// The totals for the databases.
-    pub files: pages::Verified,
+    pub files: pages::VerifyReport,
     /// The number of corruptions found.
     pub damaged: u64,
 }

@@ -343,18 +343,6 @@ fn constraint_code(text: &str) -> u32 {
     })
 }
 
-// Names of earlier releases.
-#[doc(hidden)]
-impl Error {
-    pub fn snapshot_passed() -> Self {
-        Self::stale_snapshot()
-    }
-
-    pub fn is_of_statement(&self) -> bool {
-        self.is_statement_error()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -43,12 +43,6 @@ use crate::import_check::{Unsupported, examine_at};
 use definitions::Definitions;
 use plan::Plan;
 
-// Earlier public names.
-#[doc(hidden)]
-pub use self::ConversionOptions as Concessions;
-#[doc(hidden)]
-pub use self::Progress as Watch;
-
 /// The changes that the user permits during a conversion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConversionOptions {

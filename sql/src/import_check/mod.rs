@@ -33,10 +33,6 @@ use crate::database::Database;
 use crate::session::Session;
 use virtual_tables::is_virtual;
 
-// Earlier public names.
-#[doc(hidden)]
-pub use self::Unsupported as Obstacle;
-
 pub(crate) use depth_check::{find_unsafe_definition, is_safe_to_parse};
 
 /// The name prefix of indexes that a constraint creates.
@@ -442,7 +438,7 @@ impl Database {
         let pages = self.copy()?.pages();
         // After a VACUUM the file may be longer than the database.
         unused.retain(|page| *page <= pages);
-        let freed = auto_vacuum::Freed::new(&mut first_page, unused);
+        let freed = auto_vacuum::FreedPages::new(&mut first_page, unused);
         let images = freed
             .pages()
             .iter()

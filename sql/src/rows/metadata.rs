@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ferrolite_pager::changes::{Changes, Place, State, Transaction, When};
+use ferrolite_pager::changes::{Changes, RowLocation, State, Transaction, When};
 use ferrolite_pager::content;
 use ferrolite_pager::format::RawHeader;
 use ferrolite_sql_runtime::error::{Error, code};
@@ -231,7 +231,7 @@ fn root(changes: &Changes<'_>, when: When, name: &str) -> Option<u32> {
 
 type Row = ((String, i64), Vec<OwnedValue>);
 
-fn row(changes: &Changes<'_>, when: When, place: Place) -> Result<Row, Error> {
+fn row(changes: &Changes<'_>, when: When, place: RowLocation) -> Result<Row, Error> {
     let mut record = Vec::new();
     let row_id = changes.read(when, place, &mut record).map_err(failed)?;
     let values = content::values(&record).map_err(|why| Error::statement(code::CORRUPT, why))?;

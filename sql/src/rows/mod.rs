@@ -95,7 +95,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ferrolite_pager::Error as PagerError;
-use ferrolite_pager::changes::{Changes, Known, Place, When};
+use ferrolite_pager::changes::{ChangeCache, Changes, RowLocation, When};
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::value::ValueRef;
 
@@ -105,9 +105,6 @@ use plan::{Compared, Plan, Tables};
 pub use ferrolite_pager::changes::{State, Transaction};
 
 pub use columns::{Column, Table};
-// Earlier public names.
-#[doc(hidden)]
-pub use self::Operation as Deed;
 
 /// The operation on a row or a schema object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -233,7 +230,7 @@ pub struct Row<'e> {
 /// It caches the schema and uses about 64 KB in addition.
 #[derive(Debug)]
 pub struct Reader {
-    known: Known,
+    known: ChangeCache,
     tables: Tables,
     metadata: Metadata,
     max_ranges: usize,
@@ -242,7 +239,7 @@ pub struct Reader {
 impl Default for Reader {
     fn default() -> Self {
         Self {
-            known: Known::default(),
+            known: ChangeCache::default(),
             tables: Tables::default(),
             metadata: Metadata::default(),
             max_ranges: Self::MAX_RANGES,
@@ -349,11 +346,11 @@ impl<E: From<Error>> Emitter<'_, E> {
     fn emit(
         &mut self,
         table: &Compared,
-        before: Option<Place>,
-        after: Option<Place>,
+        before: Option<RowLocation>,
+        after: Option<RowLocation>,
     ) -> Result<(), E> {
         let [old, new] = &mut self.records;
-        let read = |when, place: Option<Place>, record| {
+        let read = |when, place: Option<RowLocation>, record| {
             let read = place.map(|place| self.changes.read(when, place, record));
             read.transpose().map_err(failed)
         };

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ferrolite_pager::Error as PagerError;
-use ferrolite_pager::changes::{Changes, Place, Rows, Schema, When};
+use ferrolite_pager::changes::{Changes, RowLocation, Rows, Schema, When};
 use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_sql_runtime::error::Error;
 
@@ -207,7 +207,7 @@ fn by_key(changes: &Changes<'_>, table: &Compared) -> Result<Rows, Error> {
             None => rows.add_inserted(place),
         }
     }
-    let mut gone: Vec<Place> = gone.into_values().collect();
+    let mut gone: Vec<RowLocation> = gone.into_values().collect();
     gone.sort_unstable();
     gone.into_iter().for_each(|place| rows.add_deleted(place));
     Ok(rows)

@@ -6,11 +6,11 @@ use std::time::{Duration, SystemTime};
 
 use crate::support::{copy, eventually, start};
 use ferrolite_client::{Client, params};
-use ferrolite_node::backup::{Archive, Backup, Config, Event, Place, Rebuilt, Target, Time};
+use ferrolite_node::backup::{Archive, Backup, Config, Event, Location, Rebuilt, Target, Time};
 use ferrolite_node::{Error, Node, NodeBuilder, Options};
 
 fn config(bucket: &Path) -> Config {
-    let mut config = Config::new(Place::Folder(bucket.to_owned()));
+    let mut config = Config::new(Location::Folder(bucket.to_owned()));
     config.delay = Duration::from_millis(100);
     config
 }

@@ -367,10 +367,6 @@ fn continuation_hint(input: &str) -> Option<String> {
     Some(format!("{missing} ends the statement"))
 }
 
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::PromptInput as Typed;
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]

@@ -236,7 +236,3 @@ async fn run_until_end(options: ShellOptions, variant: Variant) -> Result<()> {
     }
     shell.run_arguments(&options.sql).await
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::reconnect as follow;

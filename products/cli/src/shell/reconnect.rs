@@ -587,21 +587,3 @@ impl Progress<'_> {
         Ok(StatementOutcome::Rows(self.rows))
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::ReconnectingSession as Following;
-#[doc(hidden)]
-pub use self::StatementOutcome as Done;
-
-impl ReconnectingSession {
-    #[doc(hidden)]
-    pub async fn run_together(&mut self, sql: &str, undo: &'static str) -> Result<()> {
-        self.run_batch(sql, undo).await
-    }
-
-    #[doc(hidden)]
-    pub async fn take_back(&mut self) -> Result<()> {
-        self.undo_batch().await
-    }
-}

@@ -252,12 +252,6 @@ fn text(text: &str) -> FileType {
     }
 }
 
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::ExpectedType as Wanted;
-#[doc(hidden)]
-pub use self::FileType as Kind;
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]

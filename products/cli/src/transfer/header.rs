@@ -212,10 +212,6 @@ fn first_byte(path: &Path) -> std::io::Result<Option<u8>> {
     Ok(first.get(..read).and_then(|read| read.first().copied()))
 }
 
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::HeaderError as Flaw;
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]

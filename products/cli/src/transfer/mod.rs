@@ -33,10 +33,6 @@ fn rate(amount_bytes: u64, elapsed: Duration) -> String {
     format!("{amount} in {seconds:.1} s ({}/s)", bytes(per_second))
 }
 
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::file_type as kind;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -197,11 +197,3 @@ pub(crate) fn affects_statements(name: &str) -> bool {
     let mut settings = SETTINGS.iter();
     settings.any(|(known, _, kind)| *known == name && *kind == Kind::Behavioral)
 }
-
-// Names of earlier releases.
-#[doc(hidden)]
-impl Settings {
-    pub fn matter(&self) -> bool {
-        self.affect_statements()
-    }
-}

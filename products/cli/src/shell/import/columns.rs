@@ -437,10 +437,6 @@ impl ColumnStats {
     }
 }
 
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::ColumnStats as Values;
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]

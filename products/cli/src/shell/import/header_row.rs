@@ -624,11 +624,3 @@ pub fn existing_head(
         }),
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::ExistingColumn as Existing;
-#[doc(hidden)]
-pub use self::HeaderRow as Head;
-#[doc(hidden)]
-pub use self::SampleRecord as Sampled;

@@ -385,10 +385,6 @@ impl Insert {
     }
 }
 
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::ImportProgress as Underway;
-
 /// Whether an import may continue after an error. Its statements are always running, so that says nothing about why a server
 /// was lost. It stops when it has lost two servers.
 pub(super) fn may_resume(

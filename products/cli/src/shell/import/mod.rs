@@ -287,7 +287,3 @@ fn explain(failure: Failure, file: &str, outcome: &str) -> Error {
         None => Error::advised(message, outcome),
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::header_row as head;

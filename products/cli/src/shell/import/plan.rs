@@ -390,7 +390,3 @@ fn existing_head(
         Err(error) => find(false).or(Err(error)),
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::MAX_NOTES as MOST_NOTES;

@@ -311,10 +311,6 @@ pub fn option(separator: u8) -> String {
     }
 }
 
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::Detection as Found;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,7 +12,7 @@ use ferrolite_cli::transfer::export::refuse_leftovers;
 use ferrolite_cli::transfer::import::{self, ImportArgs};
 use ferrolite_cli::{Error, Result, Servers};
 use ferrolite_node::backup::{
-    Archive, Backup, ClockStep, Database, Event, Rebuilt, Refusal, Target, Time,
+    Archive, Backup, ClockStep, Database, Event, PlanError, Rebuilt, Target, Time,
 };
 use ferrolite_pager::{Directory, FileNames};
 use ferrolite_wal::backend::paths;
@@ -238,7 +238,7 @@ fn choose<'b>(backup: &'b Backup, args: &RestoreArgs) -> Result<&'b Archive> {
     let reaches_back = |archive: &&Archive| {
         !matches!(
             archive.plan(args.target(archive)),
-            Err(Refusal::TooEarly(_) | Refusal::TooLate(_))
+            Err(PlanError::TooEarly(_) | PlanError::TooLate(_))
         )
     };
     let archive = histories.remove(histories.iter().position(reaches_back).unwrap_or(0));
