@@ -67,3 +67,6 @@ UPDATE tree SET id = 1, up = id; SELECT * FROM tree;
 CREATE TABLE AuditLog(id INTEGER PRIMARY KEY AUTOINCREMENT, what); CREATE TABLE t(a);
 CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO AuditLog(what) VALUES (NEW.a); END;
 INSERT INTO t VALUES (1), (2); SELECT * FROM sqlite_sequence;
+-- @ an UPDATE that a constraint lets replace rows visits them in rowid order
+CREATE TABLE t(a UNIQUE ON CONFLICT REPLACE, b UNIQUE); INSERT INTO t VALUES (1, 6), (2, 5);
+UPDATE t SET a = 9 WHERE b > 0; SELECT * FROM t;

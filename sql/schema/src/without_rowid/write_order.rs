@@ -36,8 +36,7 @@ use crate::table_syntax::assigns;
 /// The engine's name for the ephemeral table in which an UPDATE collects its rows.
 const COLLECTED: &str = "ephemeral_scratch";
 
-/// Adds `AND (SELECT 1)` to an UPDATE that assigns a unique column in several rows. With a subquery in WHERE, the engine
-/// collects the rows before it changes any.
+/// Makes an UPDATE that assigns a unique column in several rows [collect them](with_collection).
 pub fn collect_rows(stmt: &mut Stmt, schema: &Schema) {
     let Stmt::Update(update) = stmt else {
         return;
@@ -53,9 +52,15 @@ pub fn collect_rows(stmt: &mut Stmt, schema: &Schema) {
     if !assigns_unique || condition.is_some_and(|it| finds_one_row(it, schema, &table)) {
         return;
     }
+    with_collection(&mut update.where_clause);
+}
+
+/// Adds `AND (SELECT 1)` to the condition of an UPDATE. With a subquery there, the engine collects the rows before it
+/// changes any, and visits them in rowid order.
+pub fn with_collection(condition: &mut Option<Box<Expr>>) {
     let query = properties::select_value(Expr::Literal(Literal::Numeric("1".to_owned())));
     let subquery = Some(Box::new(Expr::Subquery(Box::new(query))));
-    update.where_clause = properties::both(update.where_clause.take(), subquery);
+    *condition = properties::both(condition.take(), subquery);
 }
 
 pub fn applies(program: &PreparedProgram) -> bool {

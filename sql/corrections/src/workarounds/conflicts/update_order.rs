@@ -6,11 +6,13 @@
 //! ```
 //!
 //! The order decides which rows conflict, and which of them IGNORE and REPLACE keep. The engine scans any index that
-//! has the columns which the statement reads. It is told to use none, unless the condition may allow a search.
+//! has the columns which the statement reads. It is told to use none, unless the condition may allow a search. If a
+//! constraint then has ON CONFLICT REPLACE, the rows are collected first, as in SQLite.
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_schema::without_rowid::write_order::with_collection;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
-use ferrolite_sql_syntax::ast::tables::has_rowid;
+use ferrolite_sql_syntax::ast::tables::{finds_one_row, has_rowid, replaces_always};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Indexed, Literal, Operator, Stmt, Update};
@@ -66,6 +68,12 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     }
     if !is_possible {
         *indexed = Some(Indexed::NotIndexed);
+    } else if replaces_always(schema, name)
+        && !where_clause
+            .as_deref()
+            .is_some_and(|it| finds_one_row(it, schema, &table))
+    {
+        with_collection(where_clause);
     }
     Ok(())
 }
