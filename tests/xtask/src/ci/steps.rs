@@ -88,6 +88,7 @@ pub const STEPS: &[Step] = &[
     step("respelled SQL",             Always,   Computing, TestBuild, "tests/workloads/beside-sqlite --respelled --first 5000 --seeds 12"),
     // The limits of these writes and of "more random writes" are what remains to be fixed. Lower them with each fix.
     step("random writes",             Always,   Computing, TestBuild, "tests/workloads/beside-sqlite --writes --first 200000 --seeds 50 --refusals 34"),
+    step("renamed SQL",               Always,   Computing, TestBuild, "tests/workloads/beside-sqlite --variant recased accented shadowing strict --first 3000 --seeds 40"),
     step("changes of SQLite",         Always,   Computing, TestBuild, r#"CHANGES="$examples/changes" tests/workloads/changes-on-sqlite"#),
     step("copies of a feed",          Always,   Computing, TestBuild, r#"tests/workloads/changes-copy "$target/debug/ferrolite""#),
     step("recorded SQL answers",      Always,   Computing, Nothing,   "tests/sql/run --verify-recording"),
