@@ -405,7 +405,6 @@ DELETE FROM p WHERE id = 1 => 787 FOREIGN KEY constraint failed
 DELETE FROM p WHERE id = 2 => 1811 FOREIGN KEY constraint failed
 UPDATE p SET id = 5 WHERE id = 1 => 787 FOREIGN KEY constraint failed
 DROP TABLE p => 1811 FOREIGN KEY constraint failed
--- but: 787 FOREIGN KEY constraint failed
 REPLACE INTO p VALUES (1, 5, 5)
 
 @ triggers
