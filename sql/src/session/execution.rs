@@ -21,10 +21,14 @@ impl Session {
     /// error the statement is reset and has changed nothing. Its transaction is either unchanged or
     /// [aborted](Self::abort_transaction).
     pub fn step(&self, statement: &mut Statement) -> Result<Step, Error> {
-        match statement.is_recorded {
+        let step = match statement.is_recorded {
             true => self.step_recorded(statement),
             false => self.step_unrecorded(statement),
+        };
+        if statement.findings.corrections.respells_schema {
+            statement.restore_names_in_plan();
         }
+        step
     }
 
     pub(super) fn step_unrecorded(&self, statement: &mut Statement) -> Result<Step, Error> {

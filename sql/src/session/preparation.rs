@@ -145,6 +145,7 @@ impl Session {
                 slicing: None,
                 next_slice: None,
                 is_recorded: false,
+                plan_detail: None,
 has_no_savepoint: false,
                 integers: Vec::new(),
             })),

@@ -9,14 +9,15 @@ use std::num::NonZero;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_bytecode::rowid_order::{TableKey, TableUse};
+use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_bytecode::{PreparedProgram, scans, sharing};
 use ferrolite_sql_corrections::virtual_table_writes::statements::Write;
 use ferrolite_sql_dialect::{Described, StatementInfo};
 use ferrolite_sql_runtime::context::functions::FunctionSet;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::guard::{self, Kind, Marks};
+use ferrolite_sql_runtime::spelling;
 use ferrolite_sql_runtime::transaction;
 use ferrolite_sql_runtime::value::{self, ValueRef};
 use ferrolite_sql_runtime::virtual_tables::stand_in;
@@ -46,6 +47,8 @@ pub struct Statement {
     pub(super) slicing: Option<ferrolite_search::Slicing>,
     pub(super) next_slice: Option<super::Slice>,
     pub(super) is_recorded: bool,
+    /// The last column of the current row of EXPLAIN QUERY PLAN, if the engine has it with canonical names.
+    pub(super) plan_detail: Option<String>,
     /// The write is running without a savepoint of the session, which a recompiled program may need.
     pub(super) has_no_savepoint: bool,
     /// The parameters of a recorded run that could be rowids.
@@ -498,6 +501,20 @@ impl Statement {
     pub fn row(&self) -> impl Iterator<Item = ValueRef<'_>> + Clone {
         let row = self.inner.row();
         let count = row.map_or(0, limbo_core::Row::len);
-        (0..count).filter_map(move |nth| Some(ValueRef::from(row?.get_value(nth))))
+        (0..count).filter_map(move |nth| match &self.plan_detail {
+            Some(detail) if nth + 1 == count => Some(ValueRef::Text(detail)),
+            _ => Some(ValueRef::from(row?.get_value(nth))),
+        })
+    }
+
+    /// Gives the current row of EXPLAIN QUERY PLAN the declared names of columns.
+    pub(super) fn restore_names_in_plan(&mut self) {
+        let is_plan = matches!(
+            self.inner.get_query_mode(),
+            QueryMode::ExplainQueryPlan { .. }
+        );
+        let row = self.inner.row().filter(|_| is_plan);
+        let detail = row.and_then(|it| it.get_values().last()?.to_text());
+        self.plan_detail = detail.map(|it| spelling::declared(it).into_owned());
     }
 }

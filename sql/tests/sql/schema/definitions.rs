@@ -227,7 +227,7 @@ fn what_is_stored_is_read_again() {
     }
 }
 
-/// The fixture was written by 0.3.0 while a voter was down, with `CREATE TABLE "Item"`, `CREATE INDEX "ByA"`, `CREATE VIEW "All"` and
+/// The fixture, in WAL mode like a node's file, was exported from 0.3.0 while a voter was down, after `CREATE TABLE "Item"`, `CREATE INDEX "ByA"`, `CREATE VIEW "All"` and
 /// `RENAME TO "Parts"`.
 #[test]
 fn lowercase_names_of_an_earlier_release_are_restored() {
@@ -334,4 +334,30 @@ fn a_table_is_altered_that_others_have_just_made() {
     }
     let columns = "SELECT name FROM pragma_table_info('parents')";
     assert_eq!(run(&mut one, columns).unwrap(), "id");
+}
+
+#[test]
+fn errors_and_plans_of_writes_have_the_declared_names() {
+    let (_directory, _database, mut session) = open();
+    let create = "CREATE TABLE t(Имя UNIQUE, oid NOT NULL)";
+    for sql in [create, "INSERT INTO t VALUES (1, 1)"] {
+        run(&mut session, sql).unwrap();
+    }
+    for (sql, expected) in [
+        (
+            "INSERT INTO t VALUES (1, 2)",
+            "UNIQUE constraint failed: t.Имя",
+        ),
+        (
+            "UPDATE t SET oid = NULL",
+            "NOT NULL constraint failed: t.oid",
+        ),
+        (
+            "EXPLAIN QUERY PLAN UPDATE t SET oid = 2 WHERE Имя = 1",
+            "(Имя=?)",
+        ),
+    ] {
+        let shown = run(&mut session, sql).unwrap_or_else(|error| error.to_string());
+        assert!(shown.ends_with(expected), "{sql}: {shown}");
+    }
 }
