@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use ferrolite_dqlite_files::testing::{
-    Entry, Frames, metadata, packed, page_one, segment, snapshot, snapshot_meta, wal,
+    Entry, Frames, compressed, metadata, page_one, segment, snapshot, snapshot_meta, wal,
 };
 use ferrolite_dqlite_files::{Directory, Error};
 
@@ -106,7 +106,7 @@ fn file(tape: &mut Tape<'_>, directory: &Path) -> usize {
     damage(tape, &mut bytes);
     let mut read = bytes.len();
     if kind % 5 == 4 {
-        bytes = packed(&bytes).expect("memory takes all");
+        bytes = compressed(&bytes).expect("memory takes all");
         damage(tape, &mut bytes);
         read = read.max(bytes.len() * 300);
     }

@@ -8,9 +8,9 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use ferrolite_http::{
-    Check, Chunks, Column, Credentials, Description, Done, Failure, Family, Head, Interrupter,
-    Leader, Node, Options, Reads, Refusal, Rights, Rows, Server, Session, Statement, Status,
-    Upload,
+    Check, Chunks, Column, Credentials, Description, ExecSummary, Failure, Family, Interrupter,
+    Leader, Node, Options, ReadConsistency, Refusal, ResultHeader, Rights, Rows, Server, Session,
+    Statement, Status, Upload,
 };
 use ferrolite_wire::ErrorCode;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -141,13 +141,13 @@ struct Echo {
     _counted: Arc<()>,
 }
 
-fn head(sql: &str, columns: usize) -> Head {
+fn head(sql: &str, columns: usize) -> ResultHeader {
     let column = |nth: usize| Column {
         name: format!("{nth}{sql}"),
         declared: sql.split_whitespace().nth(nth).map(str::to_owned),
         table: Some(sql.to_owned()),
     };
-    Head {
+    ResultHeader {
         columns: (0..columns).map(column).collect(),
         is_readonly: sql.len() % 2 == 0,
         is_explain: sql.len() % 3 == 0,
@@ -155,7 +155,11 @@ fn head(sql: &str, columns: usize) -> Head {
 }
 
 impl Session for Echo {
-    async fn run(&mut self, statement: Statement, rows: &mut impl Rows) -> Result<Done, Failure> {
+    async fn run(
+        &mut self,
+        statement: Statement,
+        rows: &mut impl Rows,
+    ) -> Result<ExecSummary, Failure> {
         let rest = statement
             .sql
             .get(statement.at..)
@@ -174,7 +178,7 @@ impl Session for Echo {
         if parameters > 0 {
             rows.take(statement.parameters).await?;
         }
-        Ok(Done {
+        Ok(ExecSummary {
             changes: sql.len() as u64,
             last_rowid: -1,
             parameters,
@@ -210,7 +214,7 @@ impl Node for Fixed {
         }
     }
 
-    async fn open(&self, _: &str, _: Reads) -> Result<Echo, Failure> {
+    async fn open(&self, _: &str, _: ReadConsistency) -> Result<Echo, Failure> {
         Ok(Echo {
             in_transaction: false,
             _counted: Arc::clone(&self.0),
@@ -256,7 +260,12 @@ impl Node for Fixed {
         Err(Failure::new(ErrorCode::ERROR, "nobody else"))
     }
 
-    async fn export(&self, name: &str, _: Reads, file: &mut impl Chunks) -> Result<(), Failure> {
+    async fn export(
+        &self,
+        name: &str,
+        _: ReadConsistency,
+        file: &mut impl Chunks,
+    ) -> Result<(), Failure> {
         file.take(name.to_owned().into()).await
     }
 
