@@ -29,7 +29,9 @@ use ferrolite_sql_syntax::ast::visit::{self, Result};
 use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, SqliteDialect};
-use turso_parser::ast::{ColumnConstraint, Expr, Name, QualifiedName, Stmt};
+use turso_parser::ast::{
+    ColumnConstraint, CreateTableBody, Expr, Name, QualifiedName, Stmt, TableConstraint,
+};
 
 use super::changed_objects::Affected;
 use super::{stages, trigger_bodies};
@@ -45,6 +47,7 @@ pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
 /// Builds the table that a CREATE TABLE defines, with rewritten expressions.
 pub fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
     constant_defaults::fold(&mut stmt);
+    prefer_last_actions(&mut stmt);
     stages::for_schema(&mut stmt, &Scope::of(&EMPTY_SCHEMA), None)?;
     match &stmt {
         Stmt::CreateTable { tbl_name, body, .. } => {
@@ -57,6 +60,32 @@ pub fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
             Ok(table)
         }
         _ => SqliteDialect.parse_table_sql(&stmt.to_string(), root_page),
+    }
+}
+
+/// Reverses the clauses of each foreign key. Of two ON DELETE or ON UPDATE, SQLite uses the last and the engine the first.
+fn prefer_last_actions(stmt: &mut Stmt) {
+    let Stmt::CreateTable {
+        body:
+            CreateTableBody::ColumnsAndConstraints {
+                columns,
+                constraints,
+                ..
+            },
+        ..
+    } = stmt
+    else {
+        return;
+    };
+    for own in columns.iter_mut().flat_map(|it| &mut it.constraints) {
+        if let ColumnConstraint::ForeignKey { clause, .. } = &mut own.constraint {
+            clause.args.reverse();
+        }
+    }
+    for own in constraints {
+        if let TableConstraint::ForeignKey { clause, .. } = &mut own.constraint {
+            clause.args.reverse();
+        }
     }
 }
 

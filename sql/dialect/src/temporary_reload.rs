@@ -50,9 +50,9 @@ pub(crate) struct Reload<'a> {
     respelled: Option<&'a Schema>,
     forgotten: Vec<Insn>,
     tables: Vec<Arc<BTreeTable>>,
-    /// The rows of the tables and indexes, which are loaded together.
+    /// The rows of the tables and their constraints' indexes, which are loaded together.
     rows: Vec<String>,
-    /// Views and triggers, which are loaded one by one afterwards.
+    /// Other indexes, views and triggers, which are loaded one by one afterwards.
     others: Vec<Insn>,
 }
 
@@ -140,8 +140,12 @@ impl<'a> Reload<'a> {
         let marked =
             sql.and_then(ferrolite_sql_corrections::compat::dates_in_definitions::marked_text);
         let sql = marked.as_deref().or(sql).map(|it| self.text(it));
-        self.rows
-            .push(row("index", &name, &table, root_page, sql.as_deref()));
+        let row = row("index", &name, &table, root_page, sql.as_deref());
+        match sql {
+            // As in SQLite, a later index is checked before the constraints of its table.
+            Some(_) => self.others.push(load(&row, None)),
+            None => self.rows.push(row),
+        }
     }
 
     /// Replaces a view.

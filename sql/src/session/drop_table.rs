@@ -43,7 +43,7 @@ impl Session {
         let known = schema.get_btree_table(MAIN, &table)?;
         let mut keys = known.foreign_keys.iter();
         let is_tree = keys.any(|key| key.parent_table.eq_ignore_ascii_case(&table));
-        let is_deferred = self.in_transaction()
+        let is_deferred = (self.in_transaction() || dialect::has_deferred_actions(&schema))
             && (self.client.is_on(settings::DEFER_FOREIGN_KEYS)
                 || dialect::has_deferred_children(&schema, &table));
         let is_concerned = is_deferred
@@ -160,6 +160,15 @@ impl Session {
             };
             let deleted = delete.and_then(|mut it| it.run_ignore_rows());
             deleted.map_err(|error| self.explain_write(error))?;
+            // The engine's count of violations is then wrong, and this DELETE may not have recorded its orphans.
+            if deletes == ImplicitDelete::AllRows
+                && dialect::has_deferred_actions(&self.connection.current_schema())
+            {
+                self.client.pending_keys.mark_incomplete();
+                if is_autocommit {
+                    self.check_pending_keys()?;
+                }
+            }
             match statement.findings.definition {
                 Some(_) => self.uncounted(|| self.run(statement)),
                 None => self.advance(statement),

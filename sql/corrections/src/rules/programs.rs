@@ -17,8 +17,8 @@ use crate::compat::queries::uncorrelated_upsert_subquery;
 use crate::virtual_table_writes as dml;
 use crate::workarounds::changed_table::materialized_once;
 use crate::workarounds::conflicts::{
-    deleted_own_row, do_update_aborts, ignored_upsert, resolution_program, rollback_on_conflict,
-    strict_defaults, unresolved_conflicts,
+    action_conflicts, deleted_own_row, do_update_aborts, ignored_upsert, overridden_ignore,
+    resolution_program, rollback_on_conflict, strict_defaults, unresolved_conflicts,
 };
 use crate::workarounds::evaluation::{first_use, partial_index_keys, safe_plan};
 use crate::workarounds::expression_indexes::hash_join;
@@ -82,7 +82,26 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         applies: |it| it.features.ephemeral && it.any(volatile_cte::has_copies),
         apply: |it| it.correct(volatile_cte::edit),
     },
-    // These two precede the rules that move instructions: they recognize the parts of an INSERT by their addresses.
+    // These four precede the rules that move instructions: they recognize the parts of a write by their addresses.
+    Rule {
+        name: "action_conflicts",
+        kind: Workaround,
+        applies: |it| it.features.calls && it.any(action_conflicts::applies),
+        apply: |it| it.correct(action_conflicts::edit),
+    },
+    Rule {
+        name: "overridden_ignore",
+        kind: Workaround,
+        applies: |it| it.features.calls && it.any(overridden_ignore::may_apply),
+        apply: |it| {
+            let edits = overridden_ignore::edits(&it.program, &it.connection.current_schema());
+            if edits.iter().all(Vec::is_empty) {
+                return Ok(());
+            }
+            let mut edits = edits.into_iter();
+            it.correct(|program| overridden_ignore::edit(program, edits.next()))
+        },
+    },
     Rule {
         name: "do_update_aborts",
         kind: Workaround,
@@ -164,6 +183,12 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
             let schemas = (&**it.connection, it.other_schemas);
             it.correct(|program| sqlite_sequence::edit(program, schemas))
         },
+    },
+    Rule {
+        name: "missed_children",
+        kind: ForeignKeys,
+        applies: |it| it.features.calls && it.any(parent_affinity::missed_children::applies),
+        apply: |it| it.correct(parent_affinity::missed_children::edit),
     },
     Rule {
         name: "upsert_keys",

@@ -30,19 +30,16 @@ pub(super) const WRITES: &[Rule<Rewrite<'static>>] = &[
             },
         },
     },
-    // A command of a trigger cannot have NOT INDEXED.
     Rule {
         name: "update_order",
         kind: Workaround,
         applies: |it| {
-            matches!(
-                (&it.stmt, it.owner),
-                (Stmt::Update(_), Owner::Session { .. })
-            )
+            matches!(it.stmt, Stmt::Update(_))
+                && (matches!(it.owner, Owner::Session { .. }) || it.schema_has.replace_constraints)
         },
-        apply: |it| match matches!(it.owner, Owner::Session { .. }) {
-            true => update_order::rewrite(it.stmt, it.target),
-            false => Ok(()),
+        apply: |it| {
+            let is_command = !matches!(it.owner, Owner::Session { .. });
+            update_order::rewrite(it.stmt, it.target, is_command)
         },
     },
     Rule {

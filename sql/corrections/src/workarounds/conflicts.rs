@@ -1,10 +1,12 @@
 //! Workarounds for the engine's handling of conflicts.
 
+pub(crate) mod action_conflicts;
 pub(crate) mod deleted_own_row;
 pub(crate) mod do_update_aborts;
 pub(crate) mod ignored_upsert;
 pub(super) mod insert_program;
 pub(crate) mod inserted_rowid;
+pub(crate) mod overridden_ignore;
 pub(crate) mod replaced_parent;
 pub(crate) mod resolution_program;
 pub(crate) mod rollback_on_conflict;

@@ -9,6 +9,9 @@
 //! The engine checks the constraints that DO targets first, and panics if one with REPLACE precedes one without. With
 //! OR ABORT it ignores the clauses of all constraints. [`upsert_resolution`](super::conflicts::upsert_resolution) restores
 //! those of the other keys in a client's statement. If any other clause would be lost, the statement is rejected.
+//!
+//! The engine also checks a rowid with REPLACE last, so a DO UPDATE without a target would update the row of another key.
+//! OR ABORT restores the order.
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::foreign_keys::parent_affinity;
@@ -17,7 +20,7 @@ use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use ferrolite_sql_syntax::ast::{properties, upserts};
 use limbo_core::schema::{Index, Schema, Trigger};
 use turso_parser::ast::{
-    Expr, InsertBody, ResolveType, SortedColumn, Stmt, TriggerCmd, TriggerEvent, Upsert,
+    Expr, InsertBody, ResolveType, SortedColumn, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
 };
 
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
@@ -32,6 +35,9 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     };
     let table = tbl_name.name.as_str();
     if !targets_replace_constraint(upsert, schema, table) {
+        if postpones_rowid(upsert, schema, table) {
+            *or_conflict = Some(ResolveType::Abort);
+        }
         return Ok(());
     }
     let has_catch_all = upserts::clauses(Some(upsert)).any(|clause| clause.index.is_none());
@@ -43,6 +49,18 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     }
     *or_conflict = Some(ResolveType::Abort);
     Ok(())
+}
+
+/// Whether the rowid is checked too late for a DO UPDATE without a target, and OR ABORT has no other effect.
+fn postpones_rowid(upsert: &Upsert, schema: &Schema, table: &str) -> bool {
+    let known = schema.get_btree_table(MAIN, table);
+    let mut clauses = upserts::clauses(Some(upsert));
+    let mut triggers = schema.get_triggers_for_table(MAIN, table);
+    known.is_some_and(|it| it.rowid_alias_conflict_clause == Some(ResolveType::Replace))
+        && clauses.any(|it| it.index.is_none() && it.do_clause != UpsertDo::Nothing)
+        && schema.get_indices(MAIN, table).any(|it| it.unique)
+        && !has_other_conflict_clauses(schema, table, true)
+        && triggers.all(|it| it.event != TriggerEvent::Insert || parent_affinity::is_internal(it))
 }
 
 fn targets_replace_constraint(upsert: &Upsert, schema: &Schema, table: &str) -> bool {

@@ -188,7 +188,7 @@ pub(crate) fn of_key(database: &str, key: &ResolvedKey) -> String {
 }
 
 /// Returns the query for the child with a given rowid, if it has no parent.
-fn of_child(schema: &Schema, key: &ResolvedKey) -> Result<String> {
+pub(super) fn of_child(schema: &Schema, key: &ResolvedKey) -> Result<String> {
     let orphans = orphan_queries::orphans_of(schema, &key.child_table, &key.fk)?;
     let rowid = trigger_text::rowid(&key.child_table)?;
     Ok(format!("{orphans} AND child.{rowid} = ?1"))

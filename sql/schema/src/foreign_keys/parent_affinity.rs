@@ -13,13 +13,16 @@
 //! index, or where the parent is TEXT. An internal trigger, which exists only in the engine's in-memory schema, then
 //! rewrites their keys to the parent's value just before the change, so that the engine reports the violation. Rows that
 //! REPLACE deletes fire no triggers, so for them the trigger fires for the new row, and is installed only for such
-//! statements. A generated key cannot be written, so a child that the engine would miss fails the statement.
+//! statements. A generated key cannot be written, so a child that the engine would miss fails the statement. The
+//! children of a deferred key outlast the statement, so they are not rewritten, but recorded and [counted](missed_children).
 
 pub mod actions;
+pub mod missed_children;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ferrolite_sql_functions::foreign_keys::RECORD_DEFERRED;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
@@ -150,10 +153,24 @@ pub fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
         let changed = trigger_text::parent_changes(&key.resolved);
         let old = |column: &str| format!("OLD.{column}");
         if key.is_rewritten(schema, key.resolved.fk.on_delete) {
-            triggers.push(key.trigger("deleted", "DELETE", "TRUE", old)?);
+            triggers.push(key.trigger(
+                schema,
+                key.resolved.fk.on_delete,
+                "deleted",
+                "DELETE",
+                "TRUE",
+                old,
+            )?);
         }
         if key.is_rewritten(schema, key.resolved.fk.on_update) {
-            triggers.push(key.trigger("updated", &update, &changed, old)?);
+            triggers.push(key.trigger(
+                schema,
+                key.resolved.fk.on_update,
+                "updated",
+                &update,
+                &changed,
+                old,
+            )?);
         }
     }
     Ok(triggers)
@@ -189,6 +206,8 @@ pub fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> {
             for (nth, Unique { lookup, .. }) in unique.iter().enumerate() {
                 let lookup = format!("{lookup} AND ({is_lost})");
                 triggers.push(key.trigger(
+                    schema,
+                    key.resolved.fk.on_delete,
                     &format!("replaced_{event}_{nth}"),
                     event,
                     &format!("EXISTS (SELECT 1 {lookup})"),
@@ -247,10 +266,12 @@ impl Key {
             || key.fk.deferred && has_deferred_actions(schema)
     }
 
-    /// Builds a trigger that rewrites the keys of children before their parent changes. `old` returns the expression
+    /// Builds a trigger that makes missed children known before their parent changes. `old` returns the expression
     /// for a column of the parent key.
     fn trigger(
         &self,
+        schema: &Schema,
+        action: RefAct,
         name: &str,
         event: &str,
         when: &str,
@@ -273,6 +294,15 @@ impl Key {
         };
         let command = match is_generated(key) {
             true => format!("SELECT RAISE(ABORT, 'FOREIGN KEY constraint failed') FROM {child}"),
+            false if action == RefAct::NoAction && key.fk.deferred => {
+                let query = literal::text(&deferred_violations::of_child(schema, key)?);
+                let rowid = trigger_text::rowid(&key.child_table)?;
+                let count = match has_deferred_actions(schema) {
+                    true => String::new(),
+                    false => format!(", RAISE(ABORT, '{}')", missed_children::MARK),
+                };
+                format!("SELECT {RECORD_DEFERRED}({query}, {rowid}, {rowid}){count} FROM {child}")
+            }
             false => format!("UPDATE {child} SET {sets}"),
         };
         let command = format!("{command} WHERE {same}{texts_only} AND NOT ({found})");

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! If a statement has triggers or changes the index that it scans, the engine first collects the rowids, and then visits
-//! them in ascending order. The program is edited to sort them by the primary key. As in SQLite, an UPDATE then finds
-//! each row by its key, so it may meet a row again that it has moved there.
+//! them in ascending order. The program is edited to sort them by the primary key. As in SQLite, it then finds each
+//! row by its key, so it misses a row that a trigger has moved away, and may meet a row again that was moved there.
 //!
 //! An UPDATE that assigns a unique column depends on the order too, so the engine is [made](collect_rows) to collect
 //! its rows.
@@ -31,6 +31,7 @@ use limbo_core::schema::{BTreeTable, Index, IndexColumn, PseudoCursorType, Schem
 use turso_parser::ast::{Expr, Literal, Stmt};
 
 use super::{is_primary_key, primary_key_columns};
+use crate::foreign_keys::parent_affinity::is_internal;
 use crate::table_syntax::assigns;
 
 /// The engine's name for the ephemeral table in which an UPDATE collects its rows.
@@ -165,29 +166,7 @@ fn sort_update(
         target_pc: target(advance),
     };
     append(program, [seek]);
-    if let Some((index, db)) = changed_key_index(program, &visit.table) {
-        let root_page = index.root_page;
-        let cursor_id = add_cursor(program, CursorType::BTreeIndex(index));
-        let lookup = [
-            Insn::OpenRead {
-                cursor_id,
-                root_page,
-                db,
-            },
-            Insn::NoConflict {
-                cursor_id,
-                target_pc: target(advance),
-                record_reg: sorter.fields,
-                num_regs: sorter.key.len(),
-            },
-            Insn::IdxRowId {
-                cursor_id,
-                dest: sorter.rowid(),
-            },
-            Insn::Close { cursor_id },
-        ];
-        append(program, lookup);
-    }
+    sorter.append_lookup(program, visit, advance);
     append(program, [goto(rewind + 1)]);
 
     let fill = programs::len(program);
@@ -227,6 +206,10 @@ fn sort_delete(
     }
 
     let (advance, fetch) = sorter.append_fetch(program, end);
+    // The deletion of one row for REPLACE runs in parts, and the key's index entry may be gone.
+    if !program.trigger.as_deref().is_some_and(is_internal) {
+        sorter.append_lookup(program, visit, advance);
+    }
     append(program, [sorter.copy_rowid(visit), goto(visit.address + 1)]);
 
     let sort = programs::len(program);
@@ -348,6 +331,33 @@ impl Sorter {
             target_pc: target(programs::len(program) + 1 + self.key.len() + insert.len()),
         };
         append(program, [seek].into_iter().chain(reads).chain(insert));
+    }
+
+    /// Appends the instructions that find the row which now has the fetched key. Without one they jump to `advance`.
+    fn append_lookup(&self, program: &mut PreparedProgram, visit: &Visit, advance: usize) {
+        if let Some((index, db)) = changed_key_index(program, &visit.table) {
+            let root_page = index.root_page;
+            let cursor_id = add_cursor(program, CursorType::BTreeIndex(index));
+            let lookup = [
+                Insn::OpenRead {
+                    cursor_id,
+                    root_page,
+                    db,
+                },
+                Insn::NoConflict {
+                    cursor_id,
+                    target_pc: target(advance),
+                    record_reg: self.fields,
+                    num_regs: self.key.len(),
+                },
+                Insn::IdxRowId {
+                    cursor_id,
+                    dest: self.rowid(),
+                },
+                Insn::Close { cursor_id },
+            ];
+            append(program, lookup);
+        }
     }
 
     /// Appends the instructions that load a record into the fields. Returns their entry points for the next record and

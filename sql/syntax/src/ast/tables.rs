@@ -37,6 +37,7 @@ pub fn replaces_always(schema: &Schema, table: &str) -> bool {
 pub fn finds_one_row(condition: &Expr, schema: &Schema, table: &BTreeTable) -> bool {
     let mut terms = Vec::new();
     properties::parts(condition, &mut terms);
+    terms.retain(|term| !compares_columns(term, table));
     let is_equated = |column: &str| {
         let sides = terms.iter().filter_map(|term| properties::sides(term));
         sides.flat_map(<[&Expr; 2]>::from).any(|side| match side {
@@ -51,6 +52,13 @@ pub fn finds_one_row(condition: &Expr, schema: &Schema, table: &BTreeTable) -> b
     is_equated("rowid")
         || alias.is_some_and(|(_, it)| it.name.as_deref().is_some_and(is_equated))
         || unique.any(|index| index.columns.iter().all(|it| is_equated(&it.name)))
+}
+
+/// Whether a condition compares two unqualified columns of a table, which no index can search for.
+pub fn compares_columns(condition: &Expr, table: &BTreeTable) -> bool {
+    let is_column =
+        |it: &Expr| matches!(it, Expr::Id(name) if table.get_column(name.as_str()).is_some());
+    matches!(condition, Expr::Binary(left, operator, right) if operator.is_comparison() && is_column(left) && is_column(right))
 }
 
 /// Whether a column is the rowid, or the first column of an index.

@@ -12,12 +12,15 @@
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::without_rowid::write_order::with_collection;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
-use ferrolite_sql_syntax::ast::tables::{finds_one_row, has_rowid, replaces_always};
+use ferrolite_sql_syntax::ast::tables::{
+    compares_columns, finds_one_row, has_rowid, replaces_always,
+};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result};
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Indexed, Literal, Operator, Stmt, Update};
 
-pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
+/// With `is_command`, the statement belongs to a trigger, and cannot have NOT INDEXED.
+pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, is_command: bool) -> Result {
     let Stmt::Update(Update {
         tbl_name,
         indexed: indexed @ None,
@@ -47,7 +50,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         });
         let scope = Scope::of(schema);
         visit::exprs(&mut **condition, &scope, Mode::SYNTAX, |expr, scope| {
-            if is_possible || cannot_search(expr) {
+            if is_possible || cannot_search(expr) || compares_columns(expr, &table) {
                 return Ok(Descend::No);
             }
             if let Expr::Id(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) =
@@ -66,7 +69,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
             Ok(Descend::Yes)
         })?;
     }
-    if !is_possible {
+    if !is_possible && !is_command {
         *indexed = Some(Indexed::NotIndexed);
     } else if replaces_always(schema, name)
         && !where_clause

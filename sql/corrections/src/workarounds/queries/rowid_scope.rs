@@ -17,7 +17,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
             && is_rowid(name.as_str())
             && !scope.means_alias(name.as_str())
             && let Some(found) = scope.find(None, name.as_str())
-            && found.column.is_none()
+            && (found.column.is_none() || found.depth > 0 && !scope.sources.is_empty())
             && (found.depth > 0 || !scope.is_alias(name.as_str()))
             && (found.depth > 0 || scope.sources.len() > 1)
         {

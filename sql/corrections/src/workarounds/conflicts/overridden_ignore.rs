@@ -1,0 +1,209 @@
+//! An outer conflict clause overrides a trigger's OR IGNORE, also where that has [become a clause](super::upsert_resolution).
+//!
+//! ```sql
+//! CREATE TRIGGER g AFTER INSERT ON a BEGIN INSERT OR IGNORE INTO b VALUES (1, 1) ON CONFLICT (k) DO UPDATE SET n = 2; END;
+//! INSERT OR FAIL INTO a VALUES (1);    -- fails if another key of b conflicts
+//! ```
+//!
+//! The added `ON CONFLICT DO NOTHING` would still skip such a row. The jumps to it are replaced with the key's error.
+//! REPLACE is [not supported](super::unresolved_conflicts) there, so its error names the remedy.
+
+use std::sync::atomic::Ordering;
+
+use ferrolite_sql_bytecode::instructions::{halt, numbered, table_of};
+use ferrolite_sql_bytecode::programs::{self, at};
+use ferrolite_sql_bytecode::recognition::Recognition;
+use ferrolite_sql_bytecode::verifier::stages::{self, Stage};
+use ferrolite_sql_bytecode::{Insn, PreparedProgram};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_runtime::error::code;
+use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::{patterns, upserts};
+use ferrolite_sql_syntax::parser::definition;
+use limbo_core::schema::Schema;
+use turso_parser::ast::{ResolveType, Stmt, TriggerCmd, TriggerEvent, UpsertDo};
+
+use super::insert_program;
+use crate::workarounds::triggers;
+
+/// The instructions to replace in one program.
+type Edits = Vec<(usize, Insn)>;
+
+/// Whether a program is a trigger to which such a clause may have been added.
+pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
+    program.trigger.as_ref().is_some_and(|trigger| {
+        let mut words = trigger.sql.as_bytes().windows("ignore".len());
+        trigger.commands.iter().any(|it| skipping_clauses(it) > 0)
+            && (trigger.sql.is_empty() || words.any(|it| it.eq_ignore_ascii_case(b"ignore")))
+    })
+}
+
+/// Returns the edits of a statement's programs, in the order in which they are made: each follows those that it calls.
+pub(crate) fn edits(statement: &PreparedProgram, schema: &Schema) -> Vec<Edits> {
+    // The program does not tell OR ABORT from no clause.
+    let clause = match statement.resolve_type {
+        ResolveType::Abort => definition(&statement.sql).and_then(|it| patterns::or_conflict(&it)),
+        other => Some(other),
+    };
+    let mut all = Vec::new();
+    collect(statement, schema, clause, &mut all);
+    all
+}
+
+pub(crate) fn edit(program: &mut PreparedProgram, edits: Option<Edits>) -> Result<Recognition> {
+    let Some(edits) = edits else {
+        return Ok(Recognition::Failed);
+    };
+    for (address, instruction) in edits {
+        programs::replace(program, address, instruction)?;
+    }
+    let journal = &program.needs_stmt_subtransactions;
+    journal.fetch_or(!program.is_subprogram, Ordering::Relaxed);
+    Ok(Recognition::Complete)
+}
+
+/// `outer` is the clause that overrides those of the program's commands.
+fn collect(
+    program: &PreparedProgram,
+    schema: &Schema,
+    outer: Option<ResolveType>,
+    all: &mut Vec<Edits>,
+) {
+    let commands = commands(program, schema);
+    let stages = stages::of(program, |it| matches!(it, Insn::ResetCount));
+    let mut own = Vec::new();
+    for (address, instruction) in numbered(program) {
+        let command = match stages.get(address) {
+            Some(Stage::After(position)) => commands.get(*position),
+            _ => None,
+        };
+        if let Some(called) = triggers::called(instruction) {
+            let inserts = match command {
+                Some(command) => command.inserts,
+                None => !program.is_subprogram && insert_program::write(program).is_some(),
+            };
+            let inherited = match called.trigger.as_ref().map(|it| &it.event) {
+                None | Some(TriggerEvent::Delete) => None,
+                // DO UPDATE has fired it.
+                Some(TriggerEvent::Update | TriggerEvent::UpdateOf(_)) if inserts => {
+                    Some(ResolveType::Abort)
+                }
+                Some(_) => outer.or(command.and_then(|it| it.clause)),
+            };
+            collect(called, schema, inherited, all);
+        } else if let Some(outer) = outer.filter(|it| *it != ResolveType::Ignore)
+            && command.is_some_and(|it| it.has_added_clause)
+        {
+            own.extend(skip(program, address, outer));
+        }
+    }
+    all.push(own);
+}
+
+/// A command of a trigger that writes.
+struct Command {
+    inserts: bool,
+    /// Its OR clause as it was written.
+    clause: Option<ResolveType>,
+    /// Its only DO NOTHING stands for OR IGNORE.
+    has_added_clause: bool,
+}
+
+fn commands(program: &PreparedProgram, schema: &Schema) -> Vec<Command> {
+    let Some(trigger) = &program.trigger else {
+        return Vec::new();
+    };
+    let writes = |it: &&TriggerCmd| !matches!(it, TriggerCmd::Select(_));
+    let compiled = trigger.commands.iter().filter(writes);
+    // The copy of a trigger on a view has no text.
+    let original = trigger
+        .name
+        .strip_suffix(&format!(" of {}", trigger.table_name));
+    let original = original.and_then(|name| schema.triggers(MAIN).find(|it| it.name == name));
+    let parsed = definition(
+        original
+            .filter(|_| trigger.sql.is_empty())
+            .map_or(&trigger.sql, |it| &it.sql),
+    );
+    let written = match &parsed {
+        Some(Stmt::CreateTrigger { commands, .. })
+            if commands.iter().filter(writes).count() == compiled.clone().count() =>
+        {
+            commands
+        }
+        _ => &trigger.commands,
+    };
+    let pairs = written.iter().filter(writes).zip(compiled);
+    let commands = pairs.map(|(written, compiled)| {
+        let clause = match written {
+            TriggerCmd::Insert { or_conflict, .. } | TriggerCmd::Update { or_conflict, .. } => {
+                *or_conflict
+            }
+            TriggerCmd::Delete { .. } | TriggerCmd::Select(_) => None,
+        };
+        Command {
+            inserts: matches!(compiled, TriggerCmd::Insert { .. }),
+            clause,
+            has_added_clause: clause == Some(ResolveType::Ignore)
+                && skipping_clauses(written) == 0
+                && skipping_clauses(compiled) == 1,
+        }
+    });
+    commands.collect()
+}
+
+/// Counts the DO NOTHING clauses of a command.
+fn skipping_clauses(command: &TriggerCmd) -> usize {
+    let TriggerCmd::Insert { upsert, .. } = command else {
+        return 0;
+    };
+    let clauses = upserts::clauses(upsert.as_deref());
+    clauses
+        .filter(|it| it.do_clause == UpsertDo::Nothing)
+        .count()
+}
+
+/// If the check of a key begins at an address and leads to DO NOTHING, returns the address of that jump and its error.
+fn skip(program: &PreparedProgram, check: usize, outer: ResolveType) -> Option<(usize, Insn)> {
+    let at_offset = |offset: usize| at(program, check + offset);
+    let (jump, mut error) = match (at_offset(0)?, at_offset(1)?, at_offset(2)?) {
+        (Insn::NoConflict { .. }, Insn::Goto { .. }, error @ Insn::Halt { .. }) => {
+            (check + 1, error.clone())
+        }
+        (
+            &Insn::NotExists {
+                cursor, rowid_reg, ..
+            },
+            &Insn::Copy { src_reg, .. },
+            &Insn::Goto { target_pc },
+        ) if src_reg == rowid_reg
+            && matches!(
+                at(program, programs::address(target_pc)?)?,
+                Insn::Goto { .. }
+            ) =>
+        {
+            let table = table_of(program, cursor)?;
+            let alias = table.get_rowid_alias_column();
+            let column = alias.and_then(|(_, it)| it.name.as_deref());
+            let description = format!("{}.{}", table.name, column.unwrap_or("rowid"));
+            (check + 2, halt(code::CONSTRAINT_PRIMARYKEY, description))
+        }
+        _ => return None,
+    };
+    if let Insn::Halt {
+        description,
+        on_error,
+        ..
+    } = &mut error
+    {
+        if outer == ResolveType::Replace {
+            let message = format!(
+                "REPLACE cannot override the OR IGNORE of a trigger for the conflict on {description}, because that INSERT \
+                 has or fires DO UPDATE; write ON CONFLICT DO NOTHING in the trigger instead of OR IGNORE"
+            );
+            return Some((jump, halt(code::ERROR, message)));
+        }
+        *on_error = Some(outer);
+    }
+    Some((jump, error))
+}
