@@ -161,9 +161,11 @@ impl Session {
             let deleted = delete.and_then(|mut it| it.run_ignore_rows());
             deleted.map_err(|error| self.explain_write(error))?;
             // The engine's count of violations is then wrong, and this DELETE may not have recorded its orphans.
-            if deletes == ImplicitDelete::AllRows
-                && dialect::has_deferred_actions(&self.connection.current_schema())
-            {
+            let schema = self.client.temporary.schema().filter(|_| is_temporary);
+            let schema = schema.unwrap_or_else(|| self.connection.current_schema());
+            let counts_wrong = dialect::has_deferred_actions(&schema);
+            drop(schema);
+            if deletes == ImplicitDelete::AllRows && counts_wrong {
                 self.client.pending_keys.mark_incomplete();
                 if is_autocommit {
                     self.check_pending_keys()?;
