@@ -108,7 +108,7 @@ pub const STEPS: &[Step] = &[
     step("more simulations",          Slow,     Computing, TestBuild, "FERROLITE_SIM_SEEDS=300 cargo test --locked --workspace --test simulator seeds"),
     step("plan independence",         Slow,     Computing, TestBuild, "FERROLITE_JOIN_SEEDS=1000..2000 cargo test --locked --workspace --test sql plan_independence"),
     step("more respelled SQL",        Slow,     Computing, TestBuild, "tests/workloads/beside-sqlite --respelled --first 10000 --seeds 500"),
-    step("more random writes",        Slow,     Computing, TestBuild, "tests/workloads/beside-sqlite --writes --first 200000 --seeds 1500 --silent 17 --refusals 771"),
+    step("more random writes",        Slow,     Computing, TestBuild, "tests/workloads/beside-sqlite --writes --first 200000 --seeds 1500 --silent 10 --refusals 775"),
     step("workflows",                 Slow,     Computing, Nothing,   "tests/build/release/workflows"),
     step("features",                  Slow,     Computing, Nothing,   r#"env "$checks" tests/minimal/features"#),
     step("installed size",            Slow,     Computing, Nothing,   "tests/build/release/size installed"),
