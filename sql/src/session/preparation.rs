@@ -146,7 +146,7 @@ impl Session {
                 next_slice: None,
                 is_recorded: false,
                 plan_detail: None,
-has_no_savepoint: false,
+                has_no_savepoint: false,
                 integers: Vec::new(),
             })),
             Ok(None) => Ok(None),
