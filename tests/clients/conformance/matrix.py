@@ -194,7 +194,7 @@ ROWS = [
     Row("size limit", undisturbed, (*BOTH, repeated_commit), [insert("zeroblob(1500000)")], (NO_EFFECT,), "transaction too large"),
     Row("unencodable result: infinity", undisturbed, BOTH, [insert("9e999", returning="x")], (NO_EFFECT,), "infinite",
         {"rqlite": SUCCESS, "dqlite": SUCCESS}),
-    Row("unencodable result: invalid UTF-8", undisturbed, BOTH, [insert("x'ff'", returning="CAST(x AS TEXT)")], (SUCCESS,)),
+    Row("unencodable result: invalid UTF-8", undisturbed, BOTH, [insert("x'ff'", returning="CAST(x AS TEXT)")], (NO_EFFECT,), "not valid UTF-8"),
     Row("partly executed script", undisturbed, (script,), [insert(), insert("NULL")], (PARTIAL,), "", {"atomic-scripts": NO_EFFECT}),
     # The next leader commits the write, or runs it again.
     Row("lost quorum", without_quorum, (*BOTH, repeated_commit), [insert()], ANY),

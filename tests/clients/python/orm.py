@@ -149,6 +149,9 @@ def _():
 @check("Alembic makes tables anew with what they hold")
 def _():
     made = filled("migrations")
+    # As in SQLite with foreign keys on, dropping "Author" would delete the books. The PRAGMA must precede the transaction.
+    with made.connect() as connection:
+        connection.connection.cursor().execute("PRAGMA foreign_keys = OFF")
     with made.begin() as connection:
         operations = Operations(MigrationContext.configure(connection))
         with operations.batch_alter_table("book", naming_convention=Base.metadata.naming_convention) as batch:
