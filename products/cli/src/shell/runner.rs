@@ -280,7 +280,8 @@ mod tests {
         let flow = shell.run_text("input", input, &mut false).await.unwrap();
         assert_eq!(flow, Flow::Quit);
         let sent: Vec<String> = server.sql().into_iter().map(|(_, sql)| sql).collect();
-        assert_eq!(sent, ["UPDATE t SET a = 2;"]);
+        let on_connect = "PRAGMA ferrolite_foreign_key_actions = refuse";
+        assert_eq!(sent, [on_connect, "UPDATE t SET a = 2;"]);
     }
 
     /// Only SQLite files trigger the hint, not other files or directories with the database's name.
