@@ -251,7 +251,10 @@ impl Workload {
                 .collect(),
         };
         let is_interactive = !is_script && method != Method::Batch;
-        if let Some(append) = steps.iter().find_map(|step| step.append()) {
+        // All ledger transactions write one row first. The others may begin with a read, and need not collide.
+        if let Some(append) = steps.iter().find_map(|step| step.append())
+            && rng.u8(..4) == 0
+        {
             steps.insert(0, Step::Ledger(append.element));
         }
         let mistake = match rng.u8(..20) {
