@@ -85,7 +85,10 @@ impl Site {
             },
         )?;
         if is_trigger {
-            return programs::insert_before(program, address + 1, [choose]);
+            // The next instruction stays in place, because the rule for REPLACE recognizes it.
+            let moved = programs::divert(program, address)?;
+            programs::append(program, [moved, choose, programs::goto(address + 1)]);
+            return Ok(());
         }
         let (original, next) = (at(program, address).cloned(), target(address + 1));
         let is_free = target(programs::len(program) + 5);
