@@ -156,10 +156,6 @@ pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &Statement
     // Last of the edits that reach subprograms. It may compile further ones, which need the same edits.
     let further = |statement| adjust(client, statement, &StatementInfo::default());
     let statement = triggers::apply(client, statement, &info.corrections.edits, &further)?;
-    let statement = match client.reserves_rowids.load(Ordering::Relaxed) {
-        true => reserved_rowids::report_rows(statement)?,
-        false => statement,
-    };
     let statement = match info.has_virtual_tables {
         true => flushing::add(statement)?,
         false => statement,

@@ -22,7 +22,7 @@ use ferrolite_sql_runtime::engine::inputs;
 use ferrolite_sql_runtime::engine::rowids::TableKey;
 use ferrolite_sql_runtime::transaction::INFALLIBLE_FUNCTION;
 use ferrolite_sql_runtime::value;
-use limbo_core::{Connection, MAIN_DB_ID, QueryMode, Register, Value};
+use limbo_core::{Connection, MAIN_DB_ID, Register, Value};
 
 use super::Result;
 
@@ -52,7 +52,10 @@ fn sites(program: &PreparedProgram) -> impl Iterator<Item = Site> {
         let &Insn::NewRowid { cursor, rowid_reg, prev_largest_reg } = instruction else {
             return None;
         };
-        let table = written_table(program, cursor)?;
+        let opens = |it: &Insn| matches!(*it, Insn::OpenWrite { cursor_id, db: MAIN_DB_ID, .. } if cursor_id == cursor);
+        let table = table_of(program, cursor).filter(|it| !it.name.starts_with("sqlite_"))?;
+        programs::instructions(program).any(opens).then_some(())?;
+        let table = TableKey::of(&table.name);
         if prev_largest_reg == 0 {
             return Some(Site { address, cursor, key: rowid_reg, table, largest: None });
         }
@@ -116,54 +119,27 @@ impl Site {
                 );
             }
         })?;
-        for instruction in programs::instructions_mut(program) {
-            // The cursor may be on the row that has the reserved rowid.
+        let mut inserts = Vec::new();
+        for (address, instruction) in programs::instructions_mut(program).enumerate() {
             if let Insn::Insert {
-                cursor: of, flag, ..
+                cursor: of,
+                key_reg,
+                record_reg,
+                flag,
+                ..
             } = instruction
                 && *of == cursor
             {
+                // The cursor may be on the row that has the reserved rowid.
                 *flag = flag.require_seek();
+                inserts.push((address, *key_reg, *record_reg));
             }
         }
-        Ok(())
-    }
-}
-
-/// Makes a statement report the rows that it stores. This moves `Insert`, so it follows the edits that recognize one.
-pub(crate) fn report_rows<S: Handle>(statement: S) -> Result<S> {
-    let program = statement.get().get_program();
-    let (connection, program) = (Arc::clone(&program.connection), program.prepared());
-    let is_appended = |wanted| {
-        programs::instructions(program)
-            .any(|it| matches!(*it, Insn::NewRowid { cursor, .. } if cursor == wanted))
-    };
-    let inserts: Vec<_> = numbered(program)
-        .filter_map(|(address, instruction)| match *instruction {
-            Insn::Insert {
-                cursor,
-                key_reg,
-                record_reg,
-                ..
-            } if is_appended(cursor) => Some((
-                address,
-                written_table(program, cursor)?,
-                key_reg,
-                record_reg,
-            )),
-            _ => None,
-        })
-        .collect();
-    if inserts.is_empty() || statement.get().get_query_mode() != QueryMode::Normal {
-        return Ok(statement);
-    }
-    programs::with_program(statement, |mut shared| {
-        let program = Arc::make_mut(&mut shared);
-        for (address, table, key, record) in inserts {
+        for (address, key, record) in inserts {
             let (first, unused) = (key.min(record), programs::allocate(program, 1));
             let span = (first, key.abs_diff(record) + 1);
             let report = native::call(
-                &connection,
+                connection,
                 INFALLIBLE_FUNCTION,
                 span,
                 unused,
@@ -178,15 +154,6 @@ pub(crate) fn report_rows<S: Handle>(statement: S) -> Result<S> {
             )?;
             programs::insert_before(program, address, [report])?;
         }
-        Ok(shared)
-    })
-}
-
-/// Returns the user's table in the main database that a cursor writes to.
-fn written_table(program: &PreparedProgram, cursor: usize) -> Option<TableKey> {
-    let opens = |it: &Insn| matches!(*it, Insn::OpenWrite { cursor_id, db: MAIN_DB_ID, .. } if cursor_id == cursor);
-    let table = table_of(program, cursor).filter(|it| !it.name.starts_with("sqlite_"))?;
-    programs::instructions(program)
-        .any(opens)
-        .then(|| TableKey::of(&table.name))
+        Ok(())
+    }
 }
