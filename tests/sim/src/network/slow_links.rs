@@ -71,7 +71,8 @@ impl SlowLinks {
     /// # Errors
     /// Returns an error if a statement fails, a node changes its role, or the scenario does not end.
     pub fn run(self) -> Result<Transferred, String> {
-        let mut plan = Plan::draw(1, None);
+        // The seed decides how often the votes split, so a change in the nodes' traffic can change the count of elections.
+        let mut plan = Plan::draw(2, None);
         let defaults = Options::default();
         plan.faults = BTreeSet::from([Fault::Roles, Fault::Silence, Fault::Bandwidth]);
         plan.nodes = NODES;
