@@ -127,7 +127,7 @@ async fn a_batch_is_applied_once() {
         ..Step::default()
     };
     Item::End(step).append(&mut transcript, 99);
-    // The outcome, how often the statement runs, and whether the client is told of a success.
+    // The outcome, how often the statement runs, and whether the response reports a success.
     let cases = [
         (outcome::Outcome::Committed(transcript.into()), 1, true),
         (outcome::Outcome::NotCommitted, 2, true),

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The order decides which rows conflict, and which of them IGNORE and REPLACE keep. The engine scans any index that
-//! has the columns which the statement reads. It is told to use none, unless the condition may allow a search. If a
+//! has the columns which the statement reads. The rule adds NOT INDEXED, unless the condition may allow a search. If a
 //! constraint then has ON CONFLICT REPLACE, the rows are collected first, as in SQLite.
 
 use ferrolite_sql_runtime::MAIN;
