@@ -122,8 +122,7 @@ pub enum AccessLevel {
 
 /// The names of the rights in the forwarding header.
 const NAMES: [&str; 5] = ["read", "write", "replace", "status", "cluster"];
-/// Precedes the caller's description in the forwarding header. A header of its own could be forged through a node of
-/// an earlier release, which replaces only this one.
+/// Precedes the caller's description in the forwarding header.
 const CALLER: &str = "caller=";
 
 /// The unverified description of the caller in a forwarded request.

@@ -75,7 +75,7 @@ impl Compatibility {
             ))
         })?;
         if !target.is_named {
-            // Every release reads this header, so the leader does not need the setting.
+            // With this header, the leader does not need the setting.
             request.headers_mut().insert(NAMESPACE, header);
             target.or_namespace(request.headers());
             request.extensions_mut().insert(Tenant(tenant));

@@ -287,9 +287,9 @@ pub trait Node: Send + Sync + 'static {
         async { Err(no_replicas()) }
     }
 
-    /// Returns the node's horizon if its sessions honor [tickets](Session::set_ticket). By default they do not.
-    fn horizon(&self) -> Option<Horizon> {
-        None
+    /// Returns the horizon for new [tickets](Session::set_ticket). By default the node belongs to no cluster.
+    fn horizon(&self) -> Horizon {
+        Horizon::default()
     }
 
     /// Returns what has become of the request with a ticket, or `None` if the caller should ask the leader again.

@@ -78,11 +78,11 @@ impl<C: Cluster> Node for Proxy<C> {
         true
     }
 
-    fn horizon(&self) -> Option<Horizon> {
-        Some(Horizon {
-            cluster: self.cluster.identity()?,
+    fn horizon(&self) -> Horizon {
+        Horizon {
+            cluster: self.cluster.identity().unwrap_or(0),
             ..Horizon::default()
-        })
+        }
     }
 
     fn stores_data(&self) -> bool {

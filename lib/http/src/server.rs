@@ -63,15 +63,10 @@ struct Inner {
 impl<N: Node> Server<N> {
     /// Creates a server for `node`.
     pub fn new(node: Arc<N>, options: Options) -> Self {
-        Self::with_browsers(node, options, Browsers::default())
+        Self::with_compatibility(node, options, Browsers::default(), Compatibility::default())
     }
 
-    /// Creates a server for `node` that allows additional browser origins and host names.
-    pub fn with_browsers(node: Arc<N>, options: Options, browsers: Browsers) -> Self {
-        Self::with_compatibility(node, options, browsers, Compatibility::default())
-    }
-
-    /// Like [`Server::with_browsers`], with opt-in behavior of other servers.
+    /// Creates a server that allows additional browser origins and host names, and has opt-in behavior of other servers.
     pub fn with_compatibility(
         node: Arc<N>,
         options: Options,

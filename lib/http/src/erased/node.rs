@@ -37,7 +37,7 @@ object_safe!(DynNode: Sync for T where T: Node {
     fn is_proxy(&self) -> bool { Node::is_proxy(self) }
     fn statements(&self) -> Vec<StatementStats> { Node::statements(self) }
     fn attached_activity(&self) -> AttachedActivity { Node::attached_activity(self) }
-    fn horizon(&self) -> Option<Horizon> { Node::horizon(self) }
+    fn horizon(&self) -> Horizon { Node::horizon(self) }
     fn resolve<'a>(&'a self, database: &'a str, ticket: Ticket) -> Boxed<'a, Option<Outcome>> { Box::pin(Node::resolve(self, database, ticket)) }
     fn remove(&self, member: u64) -> Fallible<'_> { Box::pin(Node::remove(self, member)) }
     fn force_remove(&self, member: u64) -> Fallible<'_> { Box::pin(Node::force_remove(self, member)) }

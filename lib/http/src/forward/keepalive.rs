@@ -3,7 +3,6 @@
 //! A process identifies itself by a random token. Each forwarded request that may take a lock has the header
 //! `X-Ferrolite-Relay: TOKEN NUMBER`. While such a request runs, or its stream may be open, the node also sends
 //! `GET /version` with `X-Ferrolite-Keepalive: TOKEN NUMBER…`, which lists the requests whose responses it could not deliver.
-//! Older leaders ignore both headers, and older followers send neither.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -56,7 +55,7 @@ impl Message {
 
 /// See the [module](self).
 pub(super) struct Keepalives {
-    /// `None` if the system has no random numbers. The leader then treats this node like an older one.
+    /// `None` if the system has no random numbers. No keepalives are sent then.
     token: Option<u128>,
     /// The idle timeout of a stream in a transaction.
     stream_timeout: Duration,

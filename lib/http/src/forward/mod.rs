@@ -207,7 +207,7 @@ impl Forwarder {
             *sent = Sent::now(&link.last_heard);
         };
         let mut response = response.map(Body::Forwarded);
-        link.horizon = tickets::take_horizon(response.headers_mut());
+        link.horizon = tickets::take_horizon(response.headers_mut()).unwrap_or(link.horizon);
         self.pool.keep(link);
         for header in &HOP_BY_HOP {
             response.headers_mut().remove(header);

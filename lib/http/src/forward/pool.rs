@@ -30,7 +30,7 @@ pub(crate) struct PooledConnection {
     pub(crate) sender: SendRequest<Body>,
     pub(super) last_heard: LastHeard,
     /// That of the last response.
-    pub(crate) horizon: Option<Horizon>,
+    pub(crate) horizon: Horizon,
     last_used: Instant,
 }
 
@@ -52,11 +52,10 @@ impl PooledConnection {
             let message = format!("the node returned {}: {}", head.status, reason.trim());
             return Err(io::Error::other(message));
         }
-        let horizon = take_horizon(&mut head.headers);
-        if horizon
-            .zip(node.horizon())
-            .is_some_and(|(its, own)| own.cluster != 0 && its.cluster != own.cluster)
-        {
+        let Some(horizon) = take_horizon(&mut head.headers) else {
+            return Err(io::Error::other("the node is older than 0.3.0; upgrade it"));
+        };
+        if ![0, horizon.cluster].contains(&node.horizon().cluster) {
             return Err(io::Error::other("the node belongs to another cluster"));
         }
         sender.ready().await.map_err(io::Error::other)?;

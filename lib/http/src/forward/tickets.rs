@@ -4,9 +4,7 @@ use ferrolite_wire::outcome::{Horizon, Ticket};
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
 
-use crate::refusal::Refusal;
-
-/// In the responses to another node. An earlier release lacks it, and would run a request that it should resolve.
+/// In the responses to another node.
 pub(crate) const HORIZON: HeaderName = HeaderName::from_static("x-ferrolite-horizon");
 pub(crate) const TICKET: HeaderName = HeaderName::from_static("x-ferrolite-ticket");
 /// The request must not run. It repeats the one with this ticket, and asks for its response.
@@ -17,7 +15,7 @@ pub(crate) const RESOLVE: HeaderName = HeaderName::from_static("x-ferrolite-reso
 pub(crate) enum Ticketing {
     /// The headers stay as they are.
     None,
-    /// It gets one if the leader supports them.
+    /// It gets one when the leader's horizon is known.
     Wanted,
     Issued(Ticket),
     Resolving(Ticket),
@@ -25,28 +23,18 @@ pub(crate) enum Ticketing {
 
 impl Ticketing {
     /// Sets the headers of a request for a leader with this horizon.
-    pub(crate) fn apply(
-        &mut self,
-        horizon: Option<Horizon>,
-        headers: &mut HeaderMap,
-    ) -> Result<(), Refusal> {
+    pub(crate) fn apply(&mut self, horizon: Horizon, headers: &mut HeaderMap) {
         let mut token = [0; 16];
-        match (*self, horizon) {
-            (Self::Resolving(ticket), Some(_)) => put(headers, RESOLVE, ticket),
-            (Self::Resolving(_), None) => {
-                return Err(Refusal::bad_request("the leader cannot resolve outcomes"));
-            }
-            (Self::Wanted, Some(horizon)) if getrandom::fill(&mut token).is_ok() => {
-                let ticket = Ticket {
-                    horizon,
-                    token: u128::from_le_bytes(token),
-                };
+        match *self {
+            Self::Resolving(ticket) => put(headers, RESOLVE, ticket),
+            Self::Wanted if getrandom::fill(&mut token).is_ok() => {
+                let token = u128::from_le_bytes(token);
+                let ticket = Ticket { horizon, token };
                 put(headers, TICKET, ticket);
                 *self = Self::Issued(ticket);
             }
             _ => {}
         }
-        Ok(())
     }
 }
 

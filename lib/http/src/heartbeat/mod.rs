@@ -7,7 +7,7 @@
 //! u8 version, once · frames: u32 length, little-endian · that many bytes of HTTP
 //! ```
 //!
-//! An empty frame is a heartbeat. Two at once precede a large allocation. A node of an older release ignores the header, and its output begins with `H`.
+//! An empty frame is a heartbeat. Two at once precede a large allocation.
 
 mod receiver;
 mod sender;

@@ -40,7 +40,7 @@ impl LastHeard {
 enum Expected {
     /// The first byte, which shows whether the output is framed.
     Version,
-    /// Plain HTTP from a node of an older release.
+    /// Plain HTTP, with which a node refuses the connection before its HTTP server has it.
     Unframed,
     Length,
     /// This many more bytes of a frame.
@@ -109,9 +109,6 @@ impl<S: AsyncRead + Unpin> Receiver<S> {
 
     /// Completes when the connection has been silent for too long.
     fn poll_silence(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
-        if self.expected == Expected::Unframed {
-            return Poll::Pending;
-        }
         loop {
             ready!(self.timer.as_mut().poll(context));
             let (now, deadline) = (Instant::now(), self.last_heard.get() + SILENCE_TIMEOUT);
@@ -199,16 +196,15 @@ mod tests {
         }
     }
 
-    /// Silence is an error only where heartbeats are expected: an older node is silent during a long statement.
     #[tokio::test(start_paused = true)]
-    async fn silence() {
-        for (sent, fails) in [(&b"\x01\x01\0\0\0H"[..], true), (b"H", false)] {
+    async fn silence_is_an_error() {
+        for sent in [&b"\x01\x01\0\0\0H"[..], b"H"] {
             let (near, mut far) = duplex(64);
             far.write_all(sent).await.unwrap();
             let mut receiver = Receiver::new(near);
             assert_eq!(receiver.read_u8().await.unwrap(), b'H');
             let next = tokio::time::timeout(2 * SILENCE_TIMEOUT, receiver.read_u8()).await;
-            assert_eq!(matches!(next, Ok(Err(_))), fails);
+            assert!(matches!(next, Ok(Err(_))));
         }
     }
 }

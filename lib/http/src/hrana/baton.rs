@@ -46,7 +46,7 @@ pub(super) fn new(loss: Loss) -> Result<String, Refusal> {
         .collect())
 }
 
-/// Replaces the first digit of a baton whose stream has settings. Earlier releases take it for a part of the secret.
+/// Replaces the first digit of a baton whose stream has settings.
 pub(super) const HAS_SETTINGS: &str = "F";
 
 /// Decodes the loss from a baton. Returns `None` if the baton is malformed.

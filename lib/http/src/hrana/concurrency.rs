@@ -1,6 +1,6 @@
 //! The URL of a client whose transactions are concurrent: `/NAME/concurrent` or `/NAME/concurrent=deferred`.
 //!
-//! libSQL's clients accept no query parameter of a server's own. The option becomes a header, which a leader of an earlier release ignores.
+//! libSQL's clients accept no query parameter of a server's own. The option becomes a header.
 
 use std::sync::Arc;
 

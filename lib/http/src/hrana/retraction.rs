@@ -6,7 +6,7 @@
 
 use hyper::header::HeaderName;
 
-/// Announces that the sender understands markers. Older leaders ignore it.
+/// Announces that the sender understands markers.
 pub(super) const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-retractions");
 
 pub(super) fn marker(offset: usize) -> String {

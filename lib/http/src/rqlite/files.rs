@@ -119,7 +119,7 @@ impl Chunks for DiscardChunks {
     }
 }
 
-/// Rewrites libSQL's `/dump` to `/db/backup?fmt=sql`, which the leaders of older releases also serve.
+/// Rewrites libSQL's `/dump` to `/db/backup?fmt=sql`.
 pub(crate) fn rewrite_dump<B>(
     target: &mut Target<'_>,
     request: &mut Request<B>,

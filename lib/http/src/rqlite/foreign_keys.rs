@@ -42,7 +42,7 @@ impl Setting {
         stated.find(|it| header == it.name()).unwrap_or_default()
     }
 
-    /// Its value in the header. Nodes that refuse no actions report "on" for every setting but OFF.
+    /// Its value in the header. Nodes of 0.3.0 report "on" for every setting but OFF.
     fn name(self) -> &'static str {
         match self {
             Self::Unset => "on",

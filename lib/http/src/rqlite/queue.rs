@@ -311,6 +311,7 @@ pub(super) fn contents(call: &Call) -> Option<Queued> {
         _ if call.rights.read => None,
         Some("batch") => Some(Queued::Batch),
         Some(_) => Some(Queued::Request),
+        // A node of 0.3.0 does not send the parameter.
         None => call
             .headers
             .contains_key(FORWARDED)

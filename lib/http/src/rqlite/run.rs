@@ -194,11 +194,7 @@ impl Run<'_> {
         if writes {
             self.session.inner.prepare_to_write().await?;
         }
-        let state = match State::after(options.foreign_keys, statements, options.wrapping()) {
-            // Queues of older nodes do not check what they accept.
-            Err(_) if options.queued.is_some() => return self.run_each().await.map(drop),
-            state => state?,
-        };
+        let state = State::after(options.foreign_keys, statements, options.wrapping())?;
         // Inside the transaction of the request, the client's own PRAGMA has no effect.
         let setting = match state.is_wrapped {
             true => state.foreign_keys(),

@@ -169,7 +169,7 @@ impl Service {
         let client = (is_between_nodes && hrana::handles(authorized.route))
             .then(|| pragmas.sender(authorized.database, authorized.permit, &head.headers));
         let Some(leader) = leader else {
-            ticketing.apply(self.node.horizon(), &mut head.headers)?;
+            ticketing.apply(self.node.horizon(), &mut head.headers);
             if let Some(client) = client {
                 pragmas.receive(client, &mut head.headers);
             }
@@ -181,7 +181,7 @@ impl Service {
             return Ok(response);
         };
         let link = self.forwarder.connect(leader).await?;
-        ticketing.apply(link.horizon, &mut head.headers)?;
+        ticketing.apply(link.horizon, &mut head.headers);
         if let Some(client) = client {
             pragmas.send(client, &mut head.headers);
         }

@@ -252,8 +252,8 @@ impl Service {
         if let Some(scope) = scope {
             foreign_keys.update(scope, headers);
         }
-        if is_of_node && let Some(horizon) = self.node.horizon() {
-            tickets::put(headers, HORIZON, horizon);
+        if is_of_node {
+            tickets::put(headers, HORIZON, self.node.horizon());
         }
         self.guard.add_headers(cors, headers);
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

@@ -189,9 +189,6 @@ fn read(status: StatusCode, body: &[u8]) -> Result<ReportWithStatements, String>
         StatusCode::OK => {
             serde_json::from_slice(body).map_err(|error| format!("invalid response: {error}"))
         }
-        StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => {
-            Err("the node is running a version without a status page".to_owned())
-        }
         StatusCode::UNAUTHORIZED => {
             Err("the node is running, but denied access to its status".to_owned())
         }

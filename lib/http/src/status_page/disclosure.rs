@@ -23,8 +23,7 @@ const HIDDEN: &str = "(hidden)";
 /// The statements and transactions of sessions with attached databases, each with the names of those databases. The
 /// name `*` stands for any database.
 ///
-/// They are kept apart from the others, so that nodes of earlier releases, which check only the main database, do not
-/// show them.
+/// They are kept apart from the others, for which only the main database is checked.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -58,16 +57,15 @@ impl ReportWithStatements {
         Self {
             report,
             statements: node.statements(),
-            protection: Some(node.protection()),
-            attached: Some(attached),
+            protection: node.protection(),
+            attached,
             peer_versions: node.peer_versions(),
         }
     }
 
     /// Lists the attached activity with the rest. It must have been restricted for the final reader.
     pub(super) fn merge_attached(&mut self) {
-        let attached = self.attached.replace(AttachedActivity::default());
-        let attached = attached.unwrap_or_default();
+        let attached = std::mem::take(&mut self.attached);
         let statements = attached.statements.into_iter();
         self.statements.extend(statements.map(|(stats, _)| stats));
         let transactions = &mut self.report.transactions;
@@ -81,7 +79,7 @@ impl ReportWithStatements {
         databases
             .chain(report.transactions.iter().map(|it| &it.database))
             .chain(self.statements.iter().map(|it| &it.database))
-            .chain(self.attached.iter().flat_map(AttachedActivity::names))
+            .chain(self.attached.names())
     }
 
     fn restrict(&mut self, readable: &BTreeSet<String>) {
@@ -92,16 +90,7 @@ impl ReportWithStatements {
         transactions.retain(|it| readable.contains(&it.database));
         report.warnings.clear();
         self.statements.retain(|it| readable.contains(&it.database));
-        match &mut self.attached {
-            Some(attached) => attached.restrict(readable),
-            // An earlier release does not report which databases its statements use.
-            None => {
-                self.statements.clear();
-                for open in &mut report.transactions {
-                    HIDDEN.clone_into(&mut open.sql);
-                }
-            }
-        }
+        self.attached.restrict(readable);
     }
 }
 
@@ -156,11 +145,9 @@ impl Viewer<'_> {
     /// This node's statements with the most total time, of those that the viewer may see.
     pub(super) async fn top_statements(&self) -> Vec<StatementStats> {
         let mut own = ReportWithStatements {
-            report: super::Report::default(),
             statements: self.node.statements(),
-            protection: None,
-            peer_versions: Default::default(),
-            attached: Some(self.node.attached_activity()),
+            attached: self.node.attached_activity(),
+            ..ReportWithStatements::default()
         };
         self.restrict_reports(&mut [&mut own]).await;
         own.merge_attached();
@@ -185,21 +172,4 @@ impl Viewer<'_> {
 fn database_of(sample: &Sample) -> Option<&String> {
     let mut labels = sample.labels.iter();
     labels.find_map(|(label, value)| (*label == "database").then_some(value))
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
-    use super::*;
-
-    /// The statements in a report of an earlier release may use any database.
-    #[test]
-    fn statements_of_earlier_releases_are_hidden() {
-        let old = r#"{"transactions":[{"database":"shop","sql":"SELECT 'secret'"}],
-            "statements":[{"database":"shop","sql":"SELECT * FROM h.t"}]}"#;
-        let mut old: ReportWithStatements = serde_json::from_str(old).unwrap();
-        old.restrict(&BTreeSet::from(["shop".to_owned()]));
-        assert_eq!(old.statements, []);
-        assert_eq!(old.report.transactions[0].sql, HIDDEN);
-    }
 }

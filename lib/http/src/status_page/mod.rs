@@ -117,7 +117,7 @@ pub(crate) async fn disclose(
     }
     let sender = sender(&head.headers, permit);
     let (mut own, mut others) = service.collector.reports(&service.node, sender).await;
-    // Other nodes may have answered with this node's rights instead of the viewer's, or run a version that does not restrict.
+    // Other nodes may have answered with this node's rights instead of the viewer's.
     let mut reports: Vec<_> = others.values_mut().flatten().chain([&mut own]).collect();
     viewer.restrict_reports(&mut reports).await;
     let (mut statements, mut protections) = (Vec::new(), Protections::new());
@@ -125,7 +125,7 @@ pub(crate) async fn disclose(
     let mut split = |id, mut node: ReportWithStatements| {
         node.merge_attached();
         statements.append(&mut node.statements);
-        protections.extend(node.protection.map(|protection| (id, protection)));
+        protections.insert(id, node.protection);
         versions.insert(id, node.peer_versions);
         node.report
     };

@@ -28,14 +28,14 @@ pub struct BackupState {
     pub stopped: Option<String>,
 }
 
-/// The reports by node ID. Older versions send none.
+/// The reports by node ID.
 pub(super) type Protections = BTreeMap<u64, Protection>;
 
 /// The cluster's backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "state", rename_all = "lowercase")]
 pub(super) enum Backup {
-    /// There is no leader, or it does not report its backup.
+    /// There is no leader, or it has not responded.
     Unknown,
     None,
     Running {

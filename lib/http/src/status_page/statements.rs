@@ -40,19 +40,15 @@ impl StatementStats {
     pub const LISTED: usize = 50;
 }
 
-/// A node's response to `/overview?own`. Older versions send only the report, and ignore the rest.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// A node's response to `/overview?own`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct ReportWithStatements {
     #[serde(flatten)]
     pub(super) report: Report,
-    #[serde(default)]
     pub(super) statements: Vec<StatementStats>,
-    #[serde(default)]
-    pub(super) protection: Option<Protection>,
-    /// `None` if the node's release does not keep these apart.
-    #[serde(default)]
-    pub(super) attached: Option<AttachedActivity>,
-    #[serde(default)]
+    pub(super) protection: Protection,
+    /// It has no default, because `statements` can be disclosed only if these were kept apart.
+    pub(super) attached: AttachedActivity,
     pub(super) peer_versions: BTreeMap<u64, String>,
 }
 
@@ -60,10 +56,9 @@ impl ReportWithStatements {
     /// Keeps the statements with the most total time.
     pub(super) fn keep_top(&mut self) {
         self.statements = top(std::mem::take(&mut self.statements));
-        if let Some(AttachedActivity { statements, .. }) = &mut self.attached {
-            statements.sort_by_key(|(statement, _)| Reverse(statement.total_micros));
-            statements.truncate(StatementStats::LISTED);
-        }
+        let attached = &mut self.attached.statements;
+        attached.sort_by_key(|(statement, _)| Reverse(statement.total_micros));
+        attached.truncate(StatementStats::LISTED);
     }
 }
 
@@ -151,26 +146,4 @@ pub(super) fn families(statements: &[StatementStats]) -> [Family; 6] {
             |it| f64::from(it.scans),
         ),
     ]
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-
-    /// During an upgrade, old and new nodes read each other's reports.
-    #[test]
-    fn reports_are_compatible_with_older_nodes() {
-        let report = Report {
-            id: u64::MAX,
-            certificate_seconds: Some(-1),
-            ..Report::default()
-        };
-        let old = serde_json::to_vec(&report).unwrap();
-        let mut new: ReportWithStatements = serde_json::from_slice(&old).unwrap();
-        assert_eq!((&new.report, new.statements.len()), (&report, 0));
-        new.statements.push(StatementStats::default());
-        let new = serde_json::to_vec(&new).unwrap();
-        assert_eq!(serde_json::from_slice::<Report>(&new).unwrap(), report);
-    }
 }

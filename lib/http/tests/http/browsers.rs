@@ -31,7 +31,8 @@ async fn follower(origins: &[&str]) -> Client {
     follower.peers.lock().insert(1, server(&leader));
     let origins: Vec<String> = origins.iter().map(|&origin| origin.to_owned()).collect();
     let browsers = Browsers::new(&origins, &["DB.example".to_owned()]).unwrap();
-    let server = Server::with_browsers(follower, Options::default(), browsers);
+    let server =
+        Server::with_compatibility(follower, Options::default(), browsers, Default::default());
     Client::of(&Arc::new(server)).await
 }
 

@@ -13,7 +13,7 @@ use ferrolite_http::{
     Rows, Server, Session, Statement, StatementStats, Status, Upload,
 };
 use ferrolite_memory::Account;
-use ferrolite_wire::outcome::{self, Horizon, Ticket};
+use ferrolite_wire::outcome::{self, Ticket};
 use ferrolite_wire::{ErrorCode, Value};
 use parking_lot::Mutex;
 use tokio::io::{DuplexStream, copy, copy_bidirectional, sink};
@@ -62,7 +62,7 @@ pub struct Mock {
     /// The file that an export returns and an import replaces.
     pub file: Mutex<Vec<u8>>,
     pub statements: Mutex<Vec<StatementStats>>,
-    /// If set, the node accepts tickets. It reports this outcome for each, and the statement `INSERT` succeeds from then on.
+    /// If set, the node reports this outcome for each ticket, and the statement `INSERT` succeeds from then on.
     pub resolution: Mutex<Option<outcome::Outcome>>,
     /// Overrides the default report.
     pub report: Mutex<Option<Tell>>,
@@ -386,13 +386,12 @@ impl Node for Mock {
         }
     }
 
-    fn horizon(&self) -> Option<Horizon> {
-        self.resolution.lock().is_some().then(Horizon::default)
-    }
-
     async fn resolve(&self, _: &str, _: Ticket) -> Option<outcome::Outcome> {
+        let Some(resolution) = self.resolution.lock().clone() else {
+            return Some(outcome::Outcome::Unknown);
+        };
         self.on("INSERT", Outcome::default());
-        self.resolution.lock().clone()
+        Some(resolution)
     }
 
     async fn dial(&self, member: u64) -> io::Result<DuplexStream> {

@@ -1,8 +1,7 @@
 //! Hrana over WebSocket, in versions 1, 2 and 3 with JSON encoding.
 //!
 //! A socket ends at the node that accepted it, which translates its requests to Hrana over HTTP. Both variants therefore
-//! share authorization, forwarding and retries. A socket survives leader changes, and the leader needs no WebSocket
-//! support.
+//! share authorization, forwarding, retries and the resolution of outcomes, and a socket survives leader changes.
 //!
 //! The [`dispatcher`] receives [`protocol`] messages from the [`transport`], expands [`stored_sql`], and queues each
 //! request for the [`worker`] of its stream. A worker runs requests and [`cursor`]s in a [`session`] on the leader, which
