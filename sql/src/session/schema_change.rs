@@ -12,7 +12,7 @@ use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::virtual_tables;
 use ferrolite_sql_schema::schema_rows::begun;
 
-use super::drop_table::dropped;
+use super::foreign_keys::drop_table::dropped;
 use super::{Session, Statement, Step};
 use crate::database::SchemaCopies;
 

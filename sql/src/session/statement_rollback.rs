@@ -18,7 +18,7 @@ use ferrolite_sql_runtime::transaction;
 use ferrolite_sql_schema::foreign_keys::orphan_queries;
 use turso_parser::ast::ResolveType;
 
-use super::statement_fk_check::{keys_of, violation};
+use super::foreign_keys::{keys_of, violation};
 use super::{Session, Statement, Step};
 
 /// Why a statement needs a savepoint.

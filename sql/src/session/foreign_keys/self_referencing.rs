@@ -6,15 +6,15 @@ use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_text::literal;
 
-use super::statement_fk_check::violation;
-use super::{Session, Statement, Step};
+use super::violation;
+use crate::session::{Session, Statement, Step};
 
 /// Up to this number of rows, scanning is faster than recompiling the statement.
 const SCAN_THRESHOLD_ROWS: usize = 1000;
 
 impl Session {
     /// Runs such a statement. Returns `None`, with no effect, if the engine must run it in the ordinary way.
-    pub(super) fn run_self_referencing(
+    pub(in crate::session) fn run_self_referencing(
         &self,
         statement: &mut Statement,
     ) -> Result<Option<Step>, Error> {

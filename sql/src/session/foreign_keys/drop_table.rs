@@ -20,7 +20,7 @@ use ferrolite_sql_text::literal;
 use ferrolite_sql_text::settings::ForeignKeyActions;
 use limbo_core::{Connection, LimboError};
 
-use super::{Session, Statement, Step};
+use crate::session::{Session, Statement, Step};
 
 /// The rows that SQLite deletes before it drops a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +34,10 @@ enum ImplicitDelete {
 
 impl Session {
     /// Returns the table whose rows must be deleted before the statement drops it, and whether that table is temporary.
-    pub(super) fn to_be_emptied(&self, statement: &Statement) -> Option<(String, bool)> {
+    pub(in crate::session) fn to_be_emptied(
+        &self,
+        statement: &Statement,
+    ) -> Option<(String, bool)> {
         let (table, is_temporary) = self.to_be_counted(statement)?;
         let schema = match is_temporary {
             true => self.client.temporary.schema()?,
@@ -54,7 +57,10 @@ impl Session {
     }
 
     /// Returns the table that the statement drops while foreign keys are enforced, and whether it is temporary.
-    pub(super) fn to_be_counted(&self, statement: &Statement) -> Option<(String, bool)> {
+    pub(in crate::session) fn to_be_counted(
+        &self,
+        statement: &Statement,
+    ) -> Option<(String, bool)> {
         if statement.kind != Kind::Other || !self.connection.foreign_keys_enabled() {
             return None;
         }
@@ -104,7 +110,7 @@ impl Session {
     }
 
     /// Runs the statement that drops a table, and counts the rows that SQLite would delete.
-    pub(super) fn count_and_drop(
+    pub(in crate::session) fn count_and_drop(
         &self,
         table: &str,
         is_temporary: bool,
@@ -134,7 +140,7 @@ impl Session {
     }
 
     /// Deletes the rows of a table, and runs the statement that drops it.
-    pub(super) fn empty_and_drop(
+    pub(in crate::session) fn empty_and_drop(
         &self,
         table: &str,
         is_temporary: bool,
@@ -229,7 +235,10 @@ fn counts_violations(connection: &Arc<Connection>) -> Result<bool, LimboError> {
 }
 
 /// If the statement is a DROP TABLE, returns the table and whether it is temporary.
-pub(super) fn dropped(sql: &str, client: &dialect::SessionContext) -> Option<(String, bool)> {
+pub(in crate::session) fn dropped(
+    sql: &str,
+    client: &dialect::SessionContext,
+) -> Option<(String, bool)> {
     let mut tokens = Scanner::new(sql);
     if !tokens.next()?.is("drop") || !tokens.next()?.is("table") {
         return None;

@@ -14,6 +14,9 @@
 //! COMMIT, the parent keys that [may have orphans](dialect) are therefore looked up, and after a COMMIT that fails on a
 //! foreign key the orphans are counted.
 
+pub(super) mod drop_table;
+mod self_referencing;
+
 use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::pragma::Change;
