@@ -16,5 +16,5 @@ jobs:
   checks:
     uses: ./.github/workflows/run.yml
     with:
-      command: .ci/run
+      command: .ci/run ${{ github.event.pull_request && format('--since {0}', github.event.pull_request.base.sha) || '' }}
       minutes: 90

@@ -29,7 +29,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade and API checks build earlier releases.
+          # The optional steps depend on the history, and the upgrade and API checks build earlier releases.
           fetch-depth: 0
           persist-credentials: false
       - name: Install tools

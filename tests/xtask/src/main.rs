@@ -14,6 +14,7 @@ Usage: cargo xtask COMMAND
 
   quick [CRATE_DIRECTORY...]  Check formatting, then lint and test the changed crates, or the named ones
   ci [--slow | STEP...]       Run the steps of CI, the slow steps, or the named ones
+  ci [--plan] --since COMMIT  Choose the optional steps by the changes after COMMIT; --plan only prints the choice
   list                        List the CI steps
   tidy                        Check the layout, the layers and the links, and lint the scripts";
 

@@ -49,8 +49,7 @@ pub fn run(repository: &Repository, named: &[String]) -> Result {
 }
 
 fn changed_files(repository: &Repository) -> Result<Vec<String>> {
-    let mut files = repository.git_paths("diff", &["--name-only", "HEAD"])?;
-    files.extend(repository.git_paths("ls-files", &["--others", "--exclude-standard"])?);
+    let files = repository.uncommitted_files()?;
     if files.is_empty() {
         return repository.git_paths("show", &["--name-only", "--format=", "HEAD"]);
     }

@@ -15,7 +15,10 @@ pub struct Repository {
 impl Repository {
     pub fn open() -> Self {
         let home = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let root = home.ancestors().nth(2).unwrap_or(home).to_owned();
+        Self::at(home.ancestors().nth(2).unwrap_or(home).to_owned())
+    }
+
+    pub fn at(root: PathBuf) -> Self {
         Self { root }
     }
 
@@ -51,6 +54,13 @@ impl Repository {
         }
         let paths = String::from_utf8(output.stdout)?;
         Ok(paths.split_terminator('\0').map(str::to_owned).collect())
+    }
+
+    /// The files that differ from the last commit.
+    pub fn uncommitted_files(&self) -> Result<Vec<String>> {
+        let mut files = self.git_paths("diff", &["--name-only", "--no-renames", "HEAD"])?;
+        files.extend(self.git_paths("ls-files", &["--others", "--exclude-standard"])?);
+        Ok(files)
     }
 
     /// All files that git tracks or would track.

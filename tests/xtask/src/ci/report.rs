@@ -45,6 +45,10 @@ impl Outcome {
         Self::of(step, None, format!("not run: {reason}"), false)
     }
 
+    pub fn skipped(step: &'static Step, reason: &str) -> Self {
+        Self::of(step, Some(MISSING_TOOL), reason.to_owned(), true)
+    }
+
     /// The lines that name failures, or else the last ones.
     fn failures(&self) -> Vec<&str> {
         let is_failure = |line: &&str| {
@@ -147,7 +151,7 @@ pub fn summarize(repository: &Repository, outcomes: &[Outcome], took: Duration) 
         }
     }
     outcomes.iter().for_each(|it| println!("{it}"));
-    for it in outcomes.iter().filter(|it| it.failed > 0) {
+    for it in outcomes.iter().filter(|it| it.failed > 0 || it.passed == 0) {
         println!("--- {}:\n{}", it.step.name, it.failures().join("\n"));
     }
     let (passed, failed) = outcomes

@@ -10,12 +10,18 @@ use crate::repository::{self, Repository};
 pub fn run(repository: &Repository) -> Result {
     let files = repository.files()?;
     let scripts = scripts::Scripts::find(repository, &files)?;
-    let tests = ["test", "--quiet", "--package=xtask", "--test=repository"];
+    let tests = [
+        "test",
+        "--quiet",
+        "--package=xtask",
+        "--",
+        "--include-ignored",
+    ];
     let checks = [
         ("top-level folders", layout::check_top_level(&files)),
         ("folder sizes", layout::check_folder_sizes(&files)),
         (
-            "layers and links",
+            "layers, links and steps",
             repository::run(repository.command(env!("CARGO")).args(tests)),
         ),
         ("shellcheck", scripts.shellcheck()),

@@ -110,7 +110,10 @@ fn language(file: &str, content: &[u8]) -> Option<Language> {
     let mut words = interpreter.split(['/', ' ']);
     if file.ends_with(".py") || words.clone().any(|word| word.starts_with("python")) {
         Some(Language::Python)
-    } else if file.ends_with(".sh") || words.any(|word| matches!(word, "sh" | "bash")) {
+    } else if file.ends_with(".sh")
+        || first_line.starts_with("# shellcheck shell=")
+        || words.any(|word| matches!(word, "sh" | "bash"))
+    {
         Some(Language::Shell)
     } else {
         None
