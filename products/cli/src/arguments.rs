@@ -21,9 +21,11 @@ use crate::render::Mode;
 ///
 /// # Errors
 /// Returns a clap error for invalid arguments and for help requests. See [`clap::Error::exit`].
-pub fn parse<P: Parser>(given: impl IntoIterator<Item = OsString>) -> Result<P, clap::Error> {
+pub fn parse_arguments<P: Parser>(
+    given: impl IntoIterator<Item = OsString>,
+) -> Result<P, clap::Error> {
     let mut program = help::fitted(expand_paths(P::command()));
-    let given = in_order(&program, given);
+    let given = arguments_in_order(&program, given);
     let matches = program.try_get_matches_from_mut(given)?;
     P::from_arg_matches(&matches).map_err(|error| error.format(&mut program))
 }
@@ -44,7 +46,10 @@ fn expand_paths(command: Command) -> Command {
 }
 
 /// Moves options that precede a subcommand to after it. Invalid arguments are left for clap to report.
-pub fn in_order(program: &Command, given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+pub fn arguments_in_order(
+    program: &Command,
+    given: impl IntoIterator<Item = OsString>,
+) -> Vec<OsString> {
     let ordered = synonyms::translate(program, move_after_subcommand(program, given));
     match ordered.get(1) {
         Some(command) if command == "shell" => translate_sqlite3_options(ordered),
@@ -209,7 +214,7 @@ mod tests {
         ] {
             let words = format!("ferrolite {typed}");
             let given = words.split_whitespace().map(OsString::from);
-            let found = in_order(&Program::command(), given);
+            let found = arguments_in_order(&Program::command(), given);
             let expected = format!("ferrolite {ordered}");
             assert_eq!(found.join(" ".as_ref()), expected.trim_end(), "{typed}");
         }

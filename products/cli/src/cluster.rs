@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgAction, ArgMatches, Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 use ferrolite_client::{Builder, Client, DatabaseInfo, Leader, NodeInfo, Role};
 use serde_json::{Value as Json, json};
 use tokio::time::timeout;
@@ -85,6 +85,9 @@ pub enum ClusterCommand {
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
+        /// Proceed even if the cluster then has no quorum until unreachable voters return
+        #[arg(long)]
+        force: bool,
     },
     /// Assign a role to a node
     Assign {
@@ -96,6 +99,9 @@ pub enum ClusterCommand {
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
+        /// Proceed even if the cluster then has no quorum until unreachable voters return
+        #[arg(long)]
+        force: bool,
     },
     /// Transfer leadership to a voter
     Transfer {
@@ -166,28 +172,10 @@ impl ClusterCommand {
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request, or if the node does not exist.
 pub async fn run(args: ClusterArgs) -> Result<()> {
-    run_with_force(args, false).await
+    interruptible(execute(args.command)).await
 }
 
-pub(crate) async fn run_with_force(args: ClusterArgs, is_forced: bool) -> Result<()> {
-    interruptible(execute(args.command, is_forced)).await
-}
-
-/// Adds `--force` to a subcommand that can take a vote away.
-pub(crate) fn with_force(command: clap::Command) -> clap::Command {
-    let force = Arg::new("force").long("force").action(ArgAction::SetTrue);
-    let help = "Proceed even if the cluster then has no quorum until unreachable voters return";
-    match command.get_name() {
-        "remove" | "assign" => command.arg(force.help(help)),
-        _ => command,
-    }
-}
-
-pub(crate) fn is_forced(cluster: &ArgMatches) -> bool {
-    matches!(cluster.subcommand(), Some(("remove" | "assign", own)) if own.get_flag("force"))
-}
-
-async fn execute(command: ClusterCommand, is_forced: bool) -> Result<()> {
+async fn execute(command: ClusterCommand) -> Result<()> {
     let Common { servers, format } = command.common().clone();
     if matches!(command, ClusterCommand::List { .. }) {
         return list(&servers, format).await;
@@ -216,18 +204,20 @@ async fn execute(command: ClusterCommand, is_forced: bool) -> Result<()> {
                 eprintln!("-- {address} is not reachable yet: start node {id} there");
             }
             if role != RoleName::Spare {
-                assign(&client, id, role.into(), is_forced).await?;
+                assign(&client, id, role.into(), false).await?;
             }
             node_report(&client, id).await?
         }
-        ClusterCommand::Assign { node, role, .. } => {
+        ClusterCommand::Assign {
+            node, role, force, ..
+        } => {
             let id = find(&client, &node).await?.id;
-            assign(&client, id, role.into(), is_forced).await?;
+            assign(&client, id, role.into(), force).await?;
             node_report(&client, id).await?
         }
-        ClusterCommand::Remove { node, .. } => {
+        ClusterCommand::Remove { node, force, .. } => {
             let id = find(&client, &node).await?.id;
-            let removed = match is_forced {
+            let removed = match force {
                 true => client.force_remove(id).await,
                 false => client.remove(id).await,
             };

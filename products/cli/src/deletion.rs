@@ -105,7 +105,6 @@ pub async fn delete(client: &Client, name: &str) -> Result<()> {
 ///
 /// # Errors
 /// Fails unless the user confirms.
-#[doc(hidden)]
 pub async fn confirm(question: String, expected: &str, refusal: String) -> Result<()> {
     if !io::stdin().is_terminal() {
         return Err(Error::advised(

@@ -154,7 +154,6 @@ impl Error {
     }
 
     /// Creates an invalid-input error with its remedy.
-    #[doc(hidden)]
     pub fn advised(message: impl Into<String>, advice: impl Into<String>) -> Self {
         Self::Input {
             message: message.into(),

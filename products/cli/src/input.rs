@@ -49,10 +49,8 @@ enum Opened {
 }
 
 impl Input {
-    /// Opens a file, or standard input if the path is `-`.
-    ///
-    /// # Errors
-    /// Fails if the input is unreadable, or if its gzip data is corrupt or exceeds the expansion limit.
+    /// Like [`open_async`](Self::open_async), on this thread.
+    #[cfg(test)]
     pub fn open(path: &Path) -> Result<Self> {
         match open(path)? {
             Opened::File(file) => Self::new(path, file, None),
@@ -63,10 +61,10 @@ impl Input {
         }
     }
 
-    /// Like [`open`](Self::open), on a separate thread. Dropping the future deletes the temporary file.
+    /// Opens a file, or standard input if the path is `-`. Dropping the future deletes the temporary file.
     ///
     /// # Errors
-    /// Same as [`open`](Self::open).
+    /// Fails if the input is unreadable, or if its gzip data is corrupt or exceeds the expansion limit.
     pub async fn open_async(path: &Path) -> Result<Self> {
         let owned = path.to_owned();
         match in_background(move |_| open(&owned)).await? {
@@ -143,15 +141,8 @@ impl Input {
         }
     }
 
-    /// Returns the content as UTF-8 without a byte order mark. Undecodable input yields invalid UTF-8.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be read.
-    pub fn text(&self) -> Result<Box<dyn BufRead + Send>> {
-        self.text_in(None)
-    }
-
-    /// Like [`text`](Self::text), in the `given` encoding unless the content has a byte order mark.
+    /// Returns the content as UTF-8 without a byte order mark. The `given` encoding applies unless the content has such a mark.
+    /// Undecodable input yields invalid UTF-8.
     pub(crate) fn text_in(&self, given: Option<Encoding>) -> Result<Box<dyn BufRead + Send>> {
         let (encoding, mark) = self.encoding(given);
         decode(self.contents(), encoding, mark).map_err(Error::file("cannot read", &self.name))
@@ -436,8 +427,10 @@ mod tests {
                         std::fs::write(&path, &bytes).unwrap();
                         let input = Input::open(&path).unwrap();
                         assert_eq!((input.file_type(), input.stem()), (file_type, Some("data")));
-                        for reader in [input.text().unwrap(), text(io::Cursor::new(bytes)).unwrap()]
-                        {
+                        for reader in [
+                            input.text_in(None).unwrap(),
+                            text(io::Cursor::new(bytes)).unwrap(),
+                        ] {
                             assert_eq!(io::read_to_string(reader).unwrap(), content);
                         }
                     }

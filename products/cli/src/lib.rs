@@ -3,66 +3,64 @@
 //! This crate uses only the client protocol, and has no access to the SQL engine, the log or a node's files. The same
 //! code therefore drives Ferrolite and dqlite clusters, and can be built, tested and embedded without the SQL engine.
 //!
-//! The commands:
-//!
-//! - [`shell`]: an interactive SQL shell and script runner. Other programs can embed it with [`shell::run`].
-//! - [`cluster`]: membership, roles and leadership.
-//! - [`status`]: a health check.
-//! - [`mod@bench`]: a benchmark.
-//! - [`transfer`]: import and export of databases and tables.
-//! - [`changes`]: change data capture.
-//! - [`deletion`]: deletion of a database.
-//! - [`users`]: users and permissions.
-//!
-//! Supporting modules: [`arguments`] parses the command line, [`help`] lays out the help text, [`sql`] tokenizes and
-//! splits SQL, [`render`] formats results, and [`error`] defines the error messages.
-//!
-//! ```
-//! use ferrolite_cli::sql::Splitter;
-//!
-//! let mut splitter = Splitter::new();
-//! splitter.push("INSERT INTO t VALUES ('one;two'); SELECT\n");
-//! let first = splitter.next_statement().ok_or("a whole statement")?;
-//! assert_eq!(first.text, "INSERT INTO t VALUES ('one;two');");
-//! assert!(splitter.next_statement().is_none(), "the SELECT is not finished");
-//! splitter.push("  1;\n");
-//! assert_eq!(splitter.next_statement().map(|s| s.line), Some(1));
-//! # Ok::<(), &'static str>(())
-//! ```
+//! Its interface serves that program and the Python package, and is not stable. [`Command`] lists the commands, and each has a
+//! module. Of the others, `arguments` parses the command line, `help` lays out the help text, `render` formats results, and
+//! `error` defines the error messages.
 #![forbid(unsafe_code)]
 
-pub mod arguments;
-pub mod bench;
-pub mod changes;
-pub mod cluster;
-pub mod deletion;
-pub mod error;
-pub mod help;
-pub mod input;
-pub mod interrupt;
-mod invocation;
-pub mod private;
+mod arguments;
+mod bench;
+mod changes;
+mod cluster;
+mod deletion;
+mod error;
+mod help;
+mod input;
+mod interrupt;
+mod private;
 mod probe;
-pub mod progress;
-pub mod render;
-pub mod report;
-pub mod servers;
-pub mod shell;
+mod progress;
+mod render;
+mod report;
+#[cfg(test)]
+#[path = "../../../lib/client/tests/client/scripted/mod.rs"]
+mod scripted;
+mod servers;
+mod shell;
 mod spelling;
 mod statements;
-pub mod status;
+mod status;
 mod sys;
-pub mod transfer;
-pub mod users;
+mod transfer;
+mod users;
 
+use std::pin::Pin;
 use std::process::ExitCode;
 
 use clap::Subcommand;
+use ferrolite_sql_text as sql;
 
+pub use arguments::{arguments_in_order, parse_arguments};
+pub use changes::statement as change_statement;
+pub use cluster::{connect, databases};
+pub use deletion::confirm as confirm_deletion;
 pub use error::{Error, Result};
-pub use ferrolite_sql_text as sql;
-pub use invocation::Invocation;
-pub use servers::Servers;
+pub use help::for_columns as help_for_columns;
+pub use interrupt::Interrupts;
+pub use private::{create_dir_all as create_private_directory, temporary_directory};
+pub use progress::bytes;
+pub use render::{Format, Mode};
+pub use report::{Report, ReportFormat};
+pub use servers::{Access, Servers};
+pub use shell::{ShellOptions, run as run_shell};
+pub use transfer::export::{implies_other_format, refuse_leftovers};
+pub use transfer::header::open as open_database_file;
+pub use transfer::import::triggers::warnings as trigger_warnings;
+pub use transfer::import::{ImportArgs, run as import, run_as as import_as};
+pub use transfer::wal::checkpointed_copy;
+
+/// An `async fn` is compiled in each crate that awaits it. A boxed future is compiled once, here.
+type Started<'a> = Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
 
 /// The commands, for a program to embed among its own.
 #[derive(Debug, Clone, Subcommand)]
@@ -75,7 +73,7 @@ pub enum Command {
     Status(status::StatusArgs),
     /// Import an SQLite file, an SQL dump, or a CSV, JSON or xlsx table
     #[command(visible_alias = "restore")]
-    Import(transfer::import::ImportArgs),
+    Import(Box<ImportArgs>),
     /// Import the databases of a dqlite or cowsql server into a cluster
     ImportDqlite(transfer::dqlite::ImportDqliteArgs),
     /// Export a live database as SQLite, SQL, CSV, JSON or xlsx
@@ -90,25 +88,29 @@ pub enum Command {
     User(users::UserArgs),
     /// Measure the throughput and latency of a cluster
     Bench(bench::BenchArgs),
+    /// Show the statements that take the most time
+    Statements(statements::StatementsArgs),
 }
 
 /// Runs a command. From then on, Ctrl-C no longer terminates the process directly.
 ///
 /// # Errors
 /// Returns the command's error.
-pub async fn run(command: Command) -> Result<()> {
+#[inline(never)]
+pub fn run(command: Command) -> Started<'static> {
     match command {
-        Command::Shell(args) => shell::run(args.into()).await,
-        Command::Cluster(args) => cluster::run(args).await,
-        Command::Status(args) => status::run(args).await,
-        Command::Import(args) => transfer::import::run(args).await,
-        Command::ImportDqlite(args) => transfer::dqlite::run(args).await,
-        Command::Export(args) => transfer::export::run(args).await,
-        Command::Backup(args) => transfer::export::back_up(args).await,
-        Command::Changes(args) => changes::run(args).await,
-        Command::Drop(args) => deletion::run(args).await,
-        Command::User(args) => users::run(args).await,
-        Command::Bench(args) => bench::run(args).await,
+        Command::Shell(args) => shell::run(args.into()),
+        Command::Cluster(args) => Box::pin(cluster::run(args)),
+        Command::Status(args) => Box::pin(status::run(args)),
+        Command::Import(args) => import(*args),
+        Command::ImportDqlite(args) => Box::pin(transfer::dqlite::run(args)),
+        Command::Export(args) => Box::pin(transfer::export::run(args, false)),
+        Command::Backup(args) => Box::pin(transfer::export::run(args.export, args.from_follower)),
+        Command::Changes(args) => Box::pin(changes::run(args)),
+        Command::Drop(args) => Box::pin(deletion::run(args)),
+        Command::User(args) => Box::pin(users::run(args)),
+        Command::Bench(args) => Box::pin(bench::run(args)),
+        Command::Statements(args) => Box::pin(statements::run(args)),
     }
 }
 

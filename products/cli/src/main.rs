@@ -14,12 +14,12 @@ use clap::Parser;
 )]
 struct Program {
     #[command(subcommand)]
-    command: ferrolite_cli::Invocation,
+    command: ferrolite_cli::Command,
 }
 
 fn main() -> ExitCode {
     let program: Program =
-        ferrolite_cli::arguments::parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
+        ferrolite_cli::parse_arguments(std::env::args_os()).unwrap_or_else(|error| error.exit());
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -31,7 +31,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let result = runtime.block_on(program.command.run());
+    let result = runtime.block_on(ferrolite_cli::run(program.command));
     // A thread that is blocked on the terminal cannot be woken, and must not delay the exit.
     runtime.shutdown_background();
     ferrolite_cli::exit_code(result)

@@ -16,7 +16,7 @@ const PASSWORD: &str = "FERROLITE_PASSWORD";
 const TOKEN: &str = "FERROLITE_TOKEN";
 
 /// The servers to ask for the leader.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct Servers {
     /// Node addresses, as HOST:PORT or unix:PATH; one reachable node is enough to find the leader
     #[arg(

@@ -16,12 +16,11 @@ use crate::probe;
 use crate::report::{Report, ReportFormat};
 use crate::servers::Servers;
 
-pub(crate) const NAME: &str = "statements";
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The table has this column only if a concurrent transaction has had a conflict.
 const CONFLICTS_COLUMN: usize = 7;
 
-/// Show the statements that take the most time
+/// The arguments of `ferrolite statements`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
@@ -30,7 +29,7 @@ Examples:
 
 The figures are sums over all nodes since each started, for the databases that you may read. Each node reports the 50 \
 statements with the most total time of each database. Values never appear. \"scan\" means that the plan has a full scan.")]
-pub(crate) struct StatementsArgs {
+pub struct StatementsArgs {
     /// Show only this database
     #[arg(value_name = "NAME")]
     database: Option<String>,

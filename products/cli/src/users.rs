@@ -14,7 +14,7 @@ use ferrolite_client::users::{EVERY, Level, TokenInfo, Users};
 use serde_json::json;
 
 pub(crate) use self::password_prompt::read_hidden;
-pub(crate) use self::permissions::RevokeArgs;
+use self::permissions::RevokeArgs;
 use crate::cluster::{self, Common};
 use crate::error::{Error, Result};
 use crate::interrupt::interruptible;
@@ -84,6 +84,8 @@ pub enum UserCommand {
         #[command(flatten)]
         common: Common,
     },
+    /// Revoke a user's permission on a database, or all of the user's permissions
+    Revoke(RevokeArgs),
     /// List the users and their permissions
     List {
         /// Where the cluster is, and how to answer.
@@ -172,6 +174,7 @@ impl UserCommand {
             Self::Add { common, .. }
             | Self::Passwd { common, .. }
             | Self::Grant { common, .. }
+            | Self::Revoke(RevokeArgs { common, .. })
             | Self::List { common }
             | Self::Remove { common, .. }
             | Self::Token { common, .. }
@@ -187,24 +190,6 @@ impl UserCommand {
 /// Fails if the cluster is unreachable or rejects the change, or if the change would leave it without an administrator.
 pub async fn run(args: UserArgs) -> Result<()> {
     interruptible(execute(args.command)).await
-}
-
-/// Adds `revoke` to the `user` command. It is not a [`UserCommand`], because programs match that enum exhaustively.
-pub(crate) fn with_revoke(user: clap::Command) -> clap::Command {
-    // It is listed after `grant`, the third subcommand.
-    user.subcommand(
-        RevokeArgs::augment_args(clap::Command::new("revoke"))
-            .about("Revoke a user's permission on a database, or all of the user's permissions")
-            .display_order(2),
-    )
-}
-
-/// Runs `ferrolite user revoke`.
-pub(crate) async fn revoke(args: RevokeArgs) -> Result<()> {
-    let revoking =
-        async { permissions::revoke(&connect(&args.common.servers).await?, &args).await };
-    print(interruptible(revoking).await?, args.common.format);
-    Ok(())
 }
 
 async fn connect(servers: &crate::Servers) -> Result<Client> {

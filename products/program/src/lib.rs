@@ -77,7 +77,7 @@ enum Command {
     Manual(commands::manual::ManualArgs),
     #[cfg(feature = "shell")]
     #[command(flatten)]
-    Client(ferrolite_cli::Invocation),
+    Client(ferrolite_cli::Command),
 }
 
 /// Runs the program as the only work of this process. The arguments begin with the program's name.
@@ -135,7 +135,7 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
             #[cfg(feature = "shell")]
             Command::Manual(args) => commands::manual::run::<Program>(&args),
             #[cfg(feature = "shell")]
-            Command::Client(command) => ferrolite_cli::exit_code(command.run().await),
+            Command::Client(command) => ferrolite_cli::exit_code(ferrolite_cli::run(command).await),
         }
     });
     // A thread that is blocked on the terminal cannot be woken, and must not delay the exit.
@@ -148,7 +148,7 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use clap::CommandFactory;
-    use ferrolite_cli::{arguments, help};
+    use ferrolite_cli::{help_for_columns, parse_arguments};
 
     use super::*;
 
@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn help_fits_every_window() {
         for columns in [50, 59, 60, 80, 100, 200] {
-            let mut program = help::for_columns(Program::command(), columns);
+            let mut program = help_for_columns(Program::command(), columns);
             program.build();
             for mut command in with_those_below(&program) {
                 let text = command.render_long_help().to_string();
@@ -197,7 +197,7 @@ mod tests {
                     _ => vec![piece],
                 });
                 let words = words.take_while(|word| !["|", "&&", "<", ">"].contains(word));
-                let parsed = arguments::parse::<Program>(words.map(Into::into));
+                let parsed = parse_arguments::<Program>(words.map(Into::into));
                 assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
                 count += 1;
             }

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolite_cli::transfer::import::triggers;
-use ferrolite_cli::transfer::{header, wal};
+use ferrolite_cli::{checkpointed_copy, open_database_file, trigger_warnings};
 use ferrolite_client::host::Successor;
 use ferrolite_client::{
     Builder, Certificates, ConversionOptions, ErrorCode, ImportOptions, MigrationOptions,
@@ -192,11 +191,9 @@ impl Client {
         let client = self.get()?;
         let refused =
             |error: ferrolite_cli::Error| create("server", &error.to_string(), ErrorCode::NOTADB);
-        let copy = py
-            .detach(|| wal::checkpointed_copy(&path))
-            .map_err(refused)?;
+        let copy = py.detach(|| checkpointed_copy(&path)).map_err(refused)?;
         let (mut file, header) = py
-            .detach(|| header::open(copy.as_deref().unwrap_or(&path)))
+            .detach(|| open_database_file(copy.as_deref().unwrap_or(&path)))
             .map_err(refused)?;
         file.rewind()?;
         let options = ImportOptions {
@@ -213,7 +210,7 @@ impl Client {
         let notes = wait(py, import)?.unwrap_or_default();
         Ok([
             notes,
-            wait(py, async { Ok(triggers::warnings(client).await) })?,
+            wait(py, async { Ok(trigger_warnings(client).await) })?,
         ]
         .concat())
     }

@@ -10,7 +10,7 @@ mod webhook;
 use std::path::Path;
 
 use crate::support::{client, eventually, start, three};
-use ferrolite_cli::changes::statement;
+use ferrolite_cli::change_statement as statement;
 use ferrolite_client::changes::{Change, Position};
 use ferrolite_client::{
     ChangeEvent, ChangeStream, ChangesFrom, ChangesOptions, Client, Error, ImportOptions, Value,

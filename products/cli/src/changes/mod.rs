@@ -37,7 +37,7 @@ pub struct ChangesArgs {
     pub database: String,
     /// Start after this position of a change or an export, or at the `first` retained change [default: now]
     #[arg(long, value_name = "POSITION", value_parser = parse_from)]
-    pub from: Option<ChangesFrom>,
+    pub from: Option<(ChangesFrom, Option<History>)>,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub format: ChangesFormat,
@@ -70,34 +70,23 @@ pub enum ChangesFormat {
     Sql,
 }
 
-fn parse_from(text: &str) -> Result<ChangesFrom, String> {
+fn parse_from(text: &str) -> Result<(ChangesFrom, Option<History>), String> {
     match text {
-        "first" => Ok(ChangesFrom::First),
-        "now" => Ok(ChangesFrom::Now),
+        "first" => Ok((ChangesFrom::First, None)),
+        "now" => Ok((ChangesFrom::Now, None)),
         position => {
             let full: Result<FullPosition, InvalidPosition> = position.parse();
             let full = full.map_err(|error| format!("{error}, or `first`"))?;
-            Ok(ChangesFrom::After(full.position))
+            Ok((ChangesFrom::After(full.position), full.history))
         }
     }
 }
 
-/// The history of the position in `--from`, which [`ChangesArgs::from`] cannot hold.
-pub(crate) fn history_in(matches: &clap::ArgMatches) -> Option<History> {
-    let from = matches.try_get_raw("from").ok()??.next()?.to_str()?;
-    from.parse::<FullPosition>().ok()?.history
-}
-
-/// Runs `ferrolite changes` from a bare position. [`Invocation`](crate::Invocation) also checks the position's history.
+/// Runs `ferrolite changes`.
 ///
 /// # Errors
 /// Fails if the cluster is unreachable, rejects the request, or no longer has all changes since the position.
 pub async fn run(args: ChangesArgs) -> Result<()> {
-    run_in(args, None).await
-}
-
-/// Runs `ferrolite changes` from a position in this history.
-pub(crate) async fn run_in(args: ChangesArgs, history: Option<History>) -> Result<()> {
     let mut interrupts = Interrupts::listen();
     let working = async {
         let client = cluster::connect(&args.servers).await?;
@@ -105,7 +94,7 @@ pub(crate) async fn run_in(args: ChangesArgs, history: Option<History>) -> Resul
         if args.off {
             return end(&client).await;
         }
-        follow(&client, &args, history).await
+        follow(&client, &args).await
     };
     match interrupts.or_interrupt(working).await {
         // Ctrl-C is the normal way to end an unbounded feed.
@@ -140,10 +129,9 @@ async fn require_database(client: &Client) -> Result<()> {
     }
 }
 
-async fn follow(client: &Client, args: &ChangesArgs, history: Option<History>) -> Result<()> {
+async fn follow(client: &Client, args: &ChangesArgs) -> Result<()> {
     let mut options = ChangesOptions::default();
-    options.from = args.from.unwrap_or(ChangesFrom::Now);
-    options.history = history;
+    (options.from, options.history) = args.from.unwrap_or((ChangesFrom::Now, None));
     options.until_now = args.until_now;
     options.tables.clone_from(&args.tables);
     options.columns.clone_from(&args.columns);
@@ -213,4 +201,17 @@ fn print(mut line: String) -> Result<()> {
     line.push('\n');
     let written = out.write_all(line.as_bytes()).and_then(|()| out.flush());
     written.map_err(Error::output)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_the_history_of_a_position() {
+        let history =
+            |from| parse_from(from).map(|(_, it)| it.map(|it| (it.cluster, it.fingerprint)));
+        assert_eq!(history("7@00000001.00000002-3"), Ok(Some((1, 2))));
+        assert_eq!([history("7"), history("first")], [Ok(None), Ok(None)]);
+    }
 }

@@ -46,11 +46,19 @@ pub enum Mode {
     Insert,
     /// Rows of an HTML table.
     Html,
+    /// CSV in which no text runs as a formula
+    Spreadsheet,
+    /// CSV that also quotes spaces, apostrophes, control characters and non-ASCII text, as sqlite3 does. Only for exports.
+    #[value(skip)]
+    Sqlite3Csv,
+    /// JSON objects without the enclosing array. Only for exports.
+    #[value(skip)]
+    JsonLines,
 }
 
 impl Mode {
-    /// All modes, in the order in which they are offered.
-    pub const ALL: [Self; 12] = [
+    /// The shell's modes, in the order in which they are offered.
+    pub const ALL: [Self; 13] = [
         Self::Table,
         Self::Box,
         Self::Markdown,
@@ -63,6 +71,7 @@ impl Mode {
         Self::Quote,
         Self::Insert,
         Self::Html,
+        Self::Spreadsheet,
     ];
 
     /// Returns the mode's name, as accepted by `.mode`.
@@ -72,14 +81,15 @@ impl Mode {
             Self::Box => "box",
             Self::Markdown => "markdown",
             Self::Column => "column",
-            Self::Csv => "csv",
-            Self::Json => "json",
+            Self::Csv | Self::Sqlite3Csv => "csv",
+            Self::Json | Self::JsonLines => "json",
             Self::Line => "line",
             Self::List => "list",
             Self::Tabs => "tabs",
             Self::Quote => "quote",
             Self::Insert => "insert",
             Self::Html => "html",
+            Self::Spreadsheet => "spreadsheet",
         }
     }
 
@@ -105,6 +115,10 @@ impl Mode {
         }
     }
 
+    fn is_csv(self) -> bool {
+        matches!(self, Self::Csv | Self::Sqlite3Csv | Self::Spreadsheet)
+    }
+
     fn grid_style(self) -> Option<GridStyle> {
         match self {
             Self::Table => Some(GridStyle::ASCII),
@@ -116,22 +130,8 @@ impl Mode {
     }
 }
 
-/// The name of [`Variant::Spreadsheet`] among the shell's modes.
-pub(crate) const SPREADSHEET_MODE: &str = "spreadsheet";
 /// Excel reads a CSV file as UTF-8 only if it starts with these bytes.
 pub(crate) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
-
-/// A variant of the CSV or JSON mode. [`Mode`] is exhaustive, so it cannot be extended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Variant {
-    Standard,
-    /// CSV that also quotes spaces, apostrophes, control characters and non-ASCII text, as sqlite3 does.
-    Sqlite3Csv,
-    /// CSV with CRLF, in which no text starts like a formula.
-    Spreadsheet,
-    /// JSON objects without the enclosing array.
-    JsonLines,
-}
 
 /// The settings that control how a result is rendered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -178,21 +178,12 @@ impl Renderer {
 
     /// Like [`new`](Self::new), with overrides of the mode's defaults.
     pub fn with_details(format: &Format, details: &Details, columns: &[String]) -> Self {
-        Self::with_variant(format, details, Variant::Standard, columns)
-    }
-
-    pub(crate) fn with_variant(
-        format: &Format,
-        details: &Details,
-        variant: Variant,
-        columns: &[String],
-    ) -> Self {
         let layout = match format.mode.grid_style() {
             Some(style) => {
                 let grid = grid::Grid::new(style, format, &details.widths, columns);
                 Layout::Grid(Box::new(grid))
             }
-            None => Layout::Plain(plain::Plain::new(format, details, variant, columns)),
+            None => Layout::Plain(plain::Plain::new(format, details, columns)),
         };
         Self { layout }
     }

@@ -5,14 +5,13 @@ use std::io::{self, Write};
 
 use ferrolite_wire::Value;
 
-use super::{Details, Format, Mode, Variant, cell, formula, type_markers};
+use super::{Details, Format, Mode, cell, formula, type_markers};
 use crate::shell::import::spells_other_type;
 use crate::sql::literal;
 
 /// Writes one result without looking ahead.
 pub struct Plain {
     format: Format,
-    variant: Variant,
     columns: Vec<String>,
     separator: String,
     row_end: String,
@@ -24,9 +23,10 @@ pub struct Plain {
 }
 
 impl Plain {
-    pub fn new(format: &Format, details: &Details, variant: Variant, columns: &[String]) -> Self {
+    pub fn new(format: &Format, details: &Details, columns: &[String]) -> Self {
         let separator = match format.mode {
-            Mode::Csv | Mode::Quote => ",",
+            mode if mode.is_csv() => ",",
+            Mode::Quote => ",",
             Mode::Tabs => "\t",
             _ => "|",
         };
@@ -39,13 +39,12 @@ impl Plain {
             let names = columns.iter().map(|name| literal::identifier(name));
             insert.push_str(&format!("({})", names.collect::<Vec<_>>().join(",")));
         }
-        let row_end = if variant == Variant::Spreadsheet {
+        let row_end = if format.mode == Mode::Spreadsheet {
             "\r\n"
         } else {
             "\n"
         };
         Self {
-            variant,
             format: format.clone(),
             columns: columns.to_vec(),
             separator: said(&details.separator, separator),
@@ -65,8 +64,10 @@ impl Plain {
         self.rows = self.rows.saturating_add(1);
         let shown = |value| cell::text(value, &self.format.null_value);
         match self.format.mode {
-            Mode::Csv => self.write_row(out, values.iter().map(|value| self.csv(value))),
-            Mode::Json => self.write_json(out, values),
+            mode if mode.is_csv() => {
+                self.write_row(out, values.iter().map(|value| self.csv(value)))
+            }
+            Mode::Json | Mode::JsonLines => self.write_json(out, values),
             Mode::Line => self.write_lines(out, values),
             Mode::Quote => self.write_row(out, values.iter().map(|value| cell::sql(value).into())),
             Mode::Insert => {
@@ -82,21 +83,23 @@ impl Plain {
     pub fn finish(self, out: &mut dyn Write) -> io::Result<()> {
         self.begin(out)?;
         match self.format.mode {
-            Mode::Json if self.variant != Variant::JsonLines => out.write_all(b"]\n"),
+            Mode::Json => out.write_all(b"]\n"),
             _ => Ok(()),
         }
     }
 
     /// Writes the header before the first row.
     fn begin(&self, out: &mut dyn Write) -> io::Result<()> {
-        if self.rows > 0 || self.variant == Variant::JsonLines {
+        if self.rows > 0 || self.format.mode == Mode::JsonLines {
             return Ok(());
         }
         let names = self.columns.iter().map(|name| Cow::Borrowed(name.as_str()));
         match self.format.mode {
             Mode::Json => out.write_all(b"["),
             _ if !self.format.headers => Ok(()),
-            Mode::Csv => self.write_row(out, self.columns.iter().map(|name| self.csv_text(name))),
+            mode if mode.is_csv() => {
+                self.write_row(out, self.columns.iter().map(|name| self.csv_text(name)))
+            }
             Mode::Quote => self.write_row(out, names.map(|name| literal::text(&name).into())),
             Mode::Html => self.write_html(out, "TH", names),
             Mode::Line | Mode::Insert => Ok(()),
@@ -122,7 +125,7 @@ impl Plain {
             Value::Null if self.format.null_value.is_empty() => "".into(),
             // Needless quotes tell an import that the value is a string.
             Value::Text(text) | Value::Iso8601(text)
-                if self.variant != Variant::Spreadsheet && spells_other_type(text) =>
+                if self.format.mode != Mode::Spreadsheet && spells_other_type(text) =>
             {
                 format!("\"{text}\"").into()
             }
@@ -134,18 +137,18 @@ impl Plain {
     }
 
     fn csv_text<'t>(&self, text: &'t str) -> Cow<'t, str> {
-        self.quoted_csv(match self.variant {
-            Variant::Spreadsheet => formula::neutralized(text),
+        self.quoted_csv(match self.format.mode {
+            Mode::Spreadsheet => formula::neutralized(text),
             _ => text.into(),
         })
     }
 
     fn quoted_csv<'t>(&self, text: Cow<'t, str>) -> Cow<'t, str> {
-        let has_special = match self.variant {
-            Variant::Sqlite3Csv => text.bytes().any(|it| !it.is_ascii_graphic() || it == b'\''),
+        let has_special = match self.format.mode {
+            Mode::Sqlite3Csv => text.bytes().any(|it| !it.is_ascii_graphic() || it == b'\''),
             // A spreadsheet may split fields at any of these.
-            Variant::Spreadsheet => text.contains([',', ';', '\t']),
-            Variant::Standard | Variant::JsonLines => false,
+            Mode::Spreadsheet => text.contains([',', ';', '\t']),
+            _ => false,
         };
         let needs_quotes = text.is_empty() || has_special
             || text.contains(['"', '\n', '\r', '\0'])
@@ -198,7 +201,7 @@ impl Plain {
     }
 
     fn write_json(&self, out: &mut dyn Write, values: &[Value]) -> io::Result<()> {
-        let in_array = self.variant != Variant::JsonLines;
+        let in_array = self.format.mode != Mode::JsonLines;
         out.write_all(if in_array && self.rows > 1 {
             b",\n{"
         } else {

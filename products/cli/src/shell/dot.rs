@@ -8,7 +8,7 @@ use ferrolite_client::Staleness;
 use super::commands::lookup;
 use super::import::{self, ImportOptions};
 use super::staleness;
-use crate::render::{Mode, SPREADSHEET_MODE};
+use crate::render::Mode;
 
 /// A parsed dot command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub enum DotCommand {
     /// `.help [COMMAND]`
     Help(Option<String>),
     /// `.import FILE TABLE`, with its options.
-    Import(ImportOptions),
+    Import(Box<ImportOptions>),
     /// `.indexes [TABLE]`
     Indexes(Option<String>),
     /// `.leader`
@@ -196,17 +196,13 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
             [all] if ["-all", "--all"].contains(&all.as_str()) => Ok(DotCommand::Help(None)),
             _ => optional().map(DotCommand::Help),
         },
-        "import" => import::options::parse(arguments).map(DotCommand::Import),
+        "import" => import::options::parse(arguments).map(|it| DotCommand::Import(Box::new(it))),
         "indexes" | "indices" => optional_name().map(DotCommand::Indexes),
         "leader" => none(DotCommand::Leader),
         "mode" => match arguments {
             [] => Ok(DotCommand::ShowMode),
             [_, option, ..] if option.starts_with('-') => Err(format!(
                 "unknown option {option}; use .width to set column widths"
-            )),
-            [name] if name.eq_ignore_ascii_case(SPREADSHEET_MODE) => Ok(DotCommand::Mode(
-                Mode::Csv,
-                Some(SPREADSHEET_MODE.to_owned()),
             )),
             [name, table @ ..] if table.len() < 2 => match Mode::from_name(name) {
                 Some(mode) => Ok(DotCommand::Mode(mode, table.first().cloned())),
@@ -290,11 +286,7 @@ fn take_options<'o>(arguments: &[String], known: &[&'o str]) -> (Vec<&'o str>, V
 
 /// Returns the names that `.mode` accepts.
 pub fn mode_names() -> Vec<&'static str> {
-    Mode::ALL
-        .iter()
-        .map(|mode| mode.name())
-        .chain([SPREADSHEET_MODE])
-        .collect()
+    Mode::ALL.iter().map(|mode| mode.name()).collect()
 }
 
 /// Resolves the escapes `\t`, `\n`, `\r` and `\\`, as sqlite3 does.

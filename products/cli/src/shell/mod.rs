@@ -13,8 +13,6 @@
 //! - A failover is reported, and the shell continues.
 //! - A failed script exits with a nonzero status.
 //! - `.dump` writes SQL that recreates the same data.
-//!
-//! Other programs can embed the shell with [`run`].
 
 pub(crate) mod batch_inserts;
 mod caret;
@@ -42,15 +40,17 @@ mod script;
 mod settings;
 pub mod staleness;
 mod statement;
+#[cfg(test)]
+mod tests;
 
 use std::io::IsTerminal;
 
 use clap::Args;
 use ferrolite_client::Staleness;
 
+use crate::Started;
 use crate::error::Result;
-use crate::invocation::Started;
-use crate::render::{Mode, Variant};
+use crate::render::Mode;
 use crate::servers::{Access, Servers};
 use editor::Editor;
 use lines::Lines;
@@ -122,19 +122,7 @@ fn parse_staleness(text: &str) -> Result<Staleness, String> {
     staleness::parse(text)?.ok_or_else(|| "omit --stale instead".to_owned())
 }
 
-/// Where a shell's input comes from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Input {
-    /// The prompt if standard input is a terminal, else a script on standard input.
-    #[default]
-    Detect,
-    /// The prompt.
-    Prompt,
-    /// A script on standard input.
-    Script,
-}
-
-/// The settings of a shell. [`ShellOptions::new`] provides defaults for embedding programs.
+/// The settings of a shell. [`ShellOptions::new`] provides defaults.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShellOptions {
     /// Addresses of nodes, `HOST:PORT`.
@@ -143,10 +131,8 @@ pub struct ShellOptions {
     pub access: Access,
     /// The database to open.
     pub database: String,
-    /// The SQL strings to run. If there are any, `input` is not read.
+    /// The SQL strings to run. If there are any, standard input is not read.
     pub sql: Vec<String>,
-    /// Where the input comes from.
-    pub input: Input,
     /// The output mode. `None` selects it by whether standard output is a terminal.
     pub mode: Option<Mode>,
     /// Whether column names are shown. `None` shows them on a terminal and in CSV.
@@ -171,7 +157,6 @@ impl ShellOptions {
             access: Access::default(),
             database: DEFAULT_DATABASE.to_owned(),
             sql: Vec::new(),
-            input: Input::Detect,
             mode: None,
             headers: None,
             null_value: String::new(),
@@ -205,26 +190,15 @@ impl From<ShellArgs> for ShellOptions {
 /// # Errors
 /// Fails if the cluster is unreachable, the terminal or output fails, or a statement in a script fails. With
 /// `continue_on_error`, each error is printed to standard error and the returned error gives their number.
-pub async fn run(options: ShellOptions) -> Result<()> {
-    run_with_variant(options, Variant::Standard).await
-}
-
-/// Like [`run`], with a variant of the output mode.
 #[inline(never)]
-pub(crate) fn run_with_variant(options: ShellOptions, variant: Variant) -> Started<'static> {
-    Box::pin(run_until_end(options, variant))
+pub fn run(options: ShellOptions) -> Started<'static> {
+    Box::pin(run_until_end(options))
 }
 
-async fn run_until_end(options: ShellOptions, variant: Variant) -> Result<()> {
-    let prompt = options.sql.is_empty()
-        && match options.input {
-            Input::Detect => std::io::stdin().is_terminal(),
-            Input::Prompt => true,
-            Input::Script => false,
-        };
+async fn run_until_end(options: ShellOptions) -> Result<()> {
+    let prompt = options.sql.is_empty() && std::io::stdin().is_terminal();
     let editor = prompt.then(Editor::start).transpose()?;
     let mut shell = Shell::connect(&options, prompt).await?;
-    shell.settings.variant = variant;
     if let Some((editor, warning)) = editor {
         if let Some(warning) = warning {
             eprintln!("-- {warning}");

@@ -15,17 +15,13 @@ use crate::render::cell;
 use crate::servers::Servers;
 use crate::sql::lexer::{TokenKind, tokens};
 use crate::status::Status;
-use crate::transfer::export::{self, ExportArgs};
+use crate::transfer::export;
 
 /// The maximum nesting depth of `.read`.
 const MAX_NESTED_READS: u32 = 16;
 
 impl Shell {
-    pub(super) async fn run_dot_command(
-        &mut self,
-        mut command: DotCommand,
-        line: &str,
-    ) -> Result<Flow> {
+    pub(super) async fn run_dot_command(&mut self, mut command: DotCommand) -> Result<Flow> {
         if let Some(path) = command.path_mut() {
             *path = ferrolite_text::expand::home_in(path).map_err(Error::input)?;
         }
@@ -38,7 +34,7 @@ impl Shell {
                 self.show_pages(&text)?;
             }
             DotCommand::ShowMode => {
-                let mode = self.settings.mode_name();
+                let mode = self.settings.mode.name();
                 self.output.print(&format!("{mode}\n"))?;
             }
             DotCommand::Mode(mode, table) => self.settings.set_mode(mode, table),
@@ -138,8 +134,7 @@ impl Shell {
                     let separator = import::options::separator(text).map_err(Error::input)?;
                     options.separator = Some(separator);
                 }
-                let extra = import::options::extra_in(line).map_err(Error::input)?;
-                let imported = import::import_with(&mut self.connection, &options, &extra).await?;
+                let imported = import::import(&mut self.connection, &options).await?;
                 let text = format!(
                     "{} imported into {}\n",
                     counted(imported.rows, "row"),
@@ -283,13 +278,8 @@ impl Shell {
             ));
         }
         let (addresses, access) = self.connection.servers();
-        export::run_as_sqlite(ExportArgs {
-            database: self.connection.database().to_owned(),
-            file: file.into(),
-            force: false,
-            servers: Servers { addresses, access },
-        })
-        .await
+        let database = self.connection.database().to_owned();
+        export::to_sqlite_file(Servers { addresses, access }, database, file.into()).await
     }
 
     fn show(&mut self) -> Result<()> {

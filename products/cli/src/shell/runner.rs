@@ -18,7 +18,7 @@ use super::{ShellOptions, catalog};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 use crate::probe;
-use crate::render::{Details, Mode, Variant};
+use crate::render::{Details, Mode};
 use crate::sql::dump::Loader;
 
 /// Whether the shell continues.
@@ -90,7 +90,6 @@ impl Shell {
         };
         let settings = Settings {
             mode: options.mode.unwrap_or(default_mode),
-            variant: Variant::Standard,
             headers: options.headers,
             null_value: options.null_value.clone(),
             details: Details::default(),
@@ -257,14 +256,10 @@ pub fn counted(count: u64, noun: &str) -> String {
 }
 
 #[cfg(test)]
-#[path = "../../../../lib/client/tests/client/scripted/mod.rs"]
-mod scripted;
-
-#[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::scripted::{Leadership, Server};
     use super::*;
+    use crate::scripted::{Leadership, Server};
     use crate::sql::Statement;
 
     /// After Ctrl-C interrupts `.read`, nothing more from the file is run and typed commands are recognized again.

@@ -325,7 +325,7 @@ impl Shell {
         let running = Box::pin(async {
             match dot::is_status(line) {
                 true => self.show_status().await.map(|()| Flow::Continue),
-                false => self.run_dot_command(command, line).await,
+                false => self.run_dot_command(command).await,
             }
         });
         let ran = interrupts.or_interrupt(running).await;

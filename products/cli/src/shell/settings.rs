@@ -1,13 +1,12 @@
 //! The shell's settings: output format and additional output.
 
 use super::pager::Pager;
-use crate::render::{Details, Format, Mode, SPREADSHEET_MODE, Variant};
+use crate::render::{Details, Format, Mode};
 
 /// The settings that dot commands change.
 #[derive(Debug, Clone)]
 pub(super) struct Settings {
     pub(super) mode: Mode,
-    pub(super) variant: Variant,
     /// `None` until the user sets it. The default depends on the mode and the output.
     pub(super) headers: Option<bool>,
     pub(super) null_value: String,
@@ -25,26 +24,12 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Sets the mode and resets the separators to its defaults. `argument` is a table name, or the variant of CSV.
-    pub(super) fn set_mode(&mut self, mode: Mode, argument: Option<String>) {
+    /// Sets the mode and resets the separators to its defaults. `table` is the name in INSERT statements.
+    pub(super) fn set_mode(&mut self, mode: Mode, table: Option<String>) {
         self.mode = mode;
         self.details.separator = None;
         self.details.row_end = None;
-        self.variant = Variant::Standard;
-        match argument {
-            Some(name) if mode == Mode::Csv && name == SPREADSHEET_MODE => {
-                self.variant = Variant::Spreadsheet
-            }
-            Some(table) => self.details.table = Some(table),
-            None => {}
-        }
-    }
-
-    pub(super) fn mode_name(&self) -> &'static str {
-        match self.variant {
-            Variant::Spreadsheet => SPREADSHEET_MODE,
-            _ => self.mode.name(),
-        }
+        self.details.table = table.or(self.details.table.take());
     }
 
     /// Returns the field separator for `.import`, if the settings specify one.
@@ -79,7 +64,7 @@ impl Settings {
         let separator = self.details.separator.as_deref();
         format!(
             "      mode: {}\n   headers: {}\n nullvalue: {:?}\n separator: {}\n     width: {}\n     timer: {}\n   changes: {}\n      echo: {}\n       eqp: {}\n     pager: {}\n",
-            self.mode_name(),
+            self.mode.name(),
             on_off(self.format(terminal_columns).headers),
             self.null_value,
             separator.map_or("default for the mode".to_owned(), |text| format!(
@@ -104,7 +89,6 @@ mod tests {
     fn separators_go_with_modes() {
         let mut settings = Settings {
             mode: Mode::List,
-            variant: Variant::Standard,
             headers: None,
             null_value: String::new(),
             details: Details::default(),

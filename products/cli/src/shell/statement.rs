@@ -11,7 +11,7 @@ use super::reconnect::{RowSink, StatementOutcome};
 use super::runner::{Shell, counted};
 use super::{caret, query_plan};
 use crate::error::{Error, Result};
-use crate::render::{Details, Format, Mode, Renderer, Variant, cell, formula};
+use crate::render::{Details, Format, Mode, Renderer, cell, formula};
 use crate::sql::classify;
 
 /// Renders rows to the shell's output.
@@ -19,7 +19,6 @@ struct ToOutput<'s> {
     paged: Paged<'s>,
     format: Format,
     details: &'s Details,
-    variant: Variant,
     renderer: Option<Renderer>,
     /// Whether the output is plain CSV or TSV, and no formula has been reported yet.
     reports_formulas: bool,
@@ -29,7 +28,7 @@ impl RowSink for ToOutput<'_> {
     fn columns(&mut self, columns: &[String]) -> Result<()> {
         // A PRAGMA that only sets a value is run as a query but has no columns.
         self.renderer = (!columns.is_empty())
-            .then(|| Renderer::with_variant(&self.format, self.details, self.variant, columns));
+            .then(|| Renderer::with_details(&self.format, self.details, columns));
         if self.format.headers {
             columns.iter().for_each(|name| self.report_formula(name));
         }
@@ -119,14 +118,11 @@ impl Shell {
             format.mode = Mode::Column;
             format.headers = true;
         }
-        let variant = self.settings.variant;
-        if variant == Variant::Spreadsheet && kind.returns_rows {
+        if format.mode == Mode::Spreadsheet && kind.returns_rows {
             self.output.mark_as_utf8()?;
         }
-        let is_plain =
-            variant == Variant::Standard && matches!(format.mode, Mode::Csv | Mode::Tabs);
+        let is_plain = matches!(format.mode, Mode::Csv | Mode::Tabs);
         let mut sink = ToOutput {
-            variant,
             reports_formulas: is_plain && !self.output.is_terminal(),
             format,
             paged: Paged::new(&mut self.output, pager),

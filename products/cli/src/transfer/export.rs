@@ -1,6 +1,5 @@
 //! `ferrolite export`, and `ferrolite backup`, which can read from a follower.
 
-mod command_line;
 mod destination;
 mod format;
 mod pages;
@@ -43,16 +42,27 @@ The export is a consistent snapshot and does not block writers. The file gets it
 keep an SQLite file up to date, pass the reported position to `ferrolite changes --from`.")]
 pub struct ExportArgs {
     /// Database name in the cluster
-    #[arg(value_name = "NAME")]
-    pub database: String,
+    // With `--database`, this is the file.
+    #[arg(id = "database", value_name = "NAME")]
+    first: PathBuf,
     /// File to write, or - for standard output
-    pub file: PathBuf,
+    #[arg(required_unless_present = "database_option")]
+    file: Option<PathBuf>,
     /// Overwrite the file if it exists
     #[arg(long, short = 'f', visible_alias = "replace")]
-    pub force: bool,
-    /// Where the cluster is.
+    force: bool,
     #[command(flatten)]
-    pub servers: Servers,
+    servers: Servers,
+    /// Database name, instead of the first argument
+    #[arg(
+        long = "database",
+        short = 'd',
+        value_name = "NAME",
+        conflicts_with = "file"
+    )]
+    database_option: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
 }
 
 /// The arguments of `ferrolite backup`.
@@ -80,26 +90,38 @@ pub fn implies_other_format(file: &Path) -> bool {
     !is_sqlite || format::is_gzip(file) || file == Path::new("-")
 }
 
-/// Runs `ferrolite export`.
-///
-/// # Errors
-/// Fails if the file exists or cannot be written, or if the cluster is unreachable or rejects the request.
-pub async fn run(args: ExportArgs) -> Result<()> {
-    Job::new(args, false).run().await
-}
-
-/// Runs `ferrolite backup`.
-///
-/// # Errors
-/// Same as [`run`].
-pub async fn back_up(args: BackupArgs) -> Result<()> {
-    Job::new(args.export, args.from_follower).run().await
+/// Runs `ferrolite export` or `ferrolite backup`.
+pub(crate) async fn run(args: ExportArgs, from_follower: bool) -> Result<()> {
+    let job = Job {
+        database: args
+            .database_option
+            .unwrap_or_else(|| args.first.display().to_string()),
+        file: args.file.unwrap_or(args.first),
+        force: args.force,
+        servers: args.servers,
+        selection: args.selection,
+        from_follower,
+    };
+    job.run().await
 }
 
 /// Writes an SQLite file whatever its name, for the shell's `.backup`.
-pub(crate) async fn run_as_sqlite(args: ExportArgs) -> Result<()> {
-    let mut job = Job::new(args, false);
-    job.selection.format = Some(Format::Sqlite);
+pub(crate) async fn to_sqlite_file(
+    servers: Servers,
+    database: String,
+    file: PathBuf,
+) -> Result<()> {
+    let job = Job {
+        database,
+        file,
+        force: false,
+        servers,
+        selection: Selection {
+            format: Some(Format::Sqlite),
+            ..Selection::default()
+        },
+        from_follower: false,
+    };
     job.run().await
 }
 
@@ -118,24 +140,18 @@ struct Selection {
     query: Option<String>,
 }
 
-/// An export with all its options.
-#[derive(Debug, Clone)]
-pub(crate) struct Job {
-    args: ExportArgs,
+/// An export whose database and file are known.
+struct Job {
+    database: String,
+    file: PathBuf,
+    force: bool,
+    servers: Servers,
     selection: Selection,
     from_follower: bool,
 }
 
 impl Job {
-    fn new(args: ExportArgs, from_follower: bool) -> Self {
-        Self {
-            args,
-            selection: Selection::default(),
-            from_follower,
-        }
-    }
-
-    pub(crate) async fn run(self) -> Result<()> {
+    async fn run(self) -> Result<()> {
         // On Ctrl-C, dropping the partial file removes it.
         interruptible(Box::pin(self.export())).await
     }
@@ -155,7 +171,7 @@ impl Job {
         };
         let format = match format {
             Some(format) => *format,
-            None => Format::of(&self.args.file)?.unwrap_or(default),
+            None => Format::of(&self.file)?.unwrap_or(default),
         };
         let (message, advice) = match format {
             Format::Sqlite | Format::Sql if query.is_some() => (
@@ -177,12 +193,13 @@ impl Job {
     }
 
     async fn export(&self) -> Result<()> {
-        let ExportArgs {
+        let Self {
             database,
             file,
             force,
             servers,
-        } = &self.args;
+            ..
+        } = self;
         let format = self.format()?;
         let mut out = Destination::open(file, format, *force)?;
         let client = cluster::connect(servers).await?;
@@ -231,7 +248,7 @@ impl Job {
             rows::write_dump(snapshot, database, &self.selection.tables, out).await?;
             return Ok(None);
         };
-        rows::write_tables(snapshot, &self.args, &self.selection, format, out)
+        rows::write_tables(snapshot, self, format, out)
             .await
             .map(Some)
     }

@@ -1,6 +1,5 @@
 //! `ferrolite import`, also available as `ferrolite restore`.
 
-mod command_line;
 mod dump;
 pub(super) mod pages;
 pub mod triggers;
@@ -15,17 +14,17 @@ use ferrolite_sql_text::collations::Replacement;
 
 use super::file_type::{ExpectedType, FileType};
 use super::header;
+use crate::Started;
 use crate::cluster;
 use crate::deletion;
 use crate::error::{Error, Result};
 use crate::input::Input;
 use crate::interrupt::interruptible;
-use crate::invocation::Started;
 use crate::servers::Servers;
 use crate::shell::import::{TableArgs, TableMode, import_table};
 
 /// The arguments of `ferrolite import`.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 #[command(after_help = "\
 Examples:
   ferrolite import shop.sqlite --database shop --servers db1:9001,db2:9001
@@ -41,8 +40,13 @@ pub struct ImportArgs {
     /// File to import, or - for standard input
     pub file: PathBuf,
     /// Database name in the cluster
-    #[arg(long, short = 'd', value_name = "NAME")]
-    pub database: String,
+    #[arg(
+        long,
+        short = 'd',
+        value_name = "NAME",
+        required_unless_present = "database_argument"
+    )]
+    pub database: Option<String>,
     /// Replace an existing database of the same name, or only the table for a tabular file
     #[arg(long, short = 'f', visible_alias = "force")]
     pub replace: bool,
@@ -55,6 +59,21 @@ pub struct ImportArgs {
     /// Where the cluster is.
     #[command(flatten)]
     pub servers: Servers,
+    /// Database name, instead of --database
+    #[arg(value_name = "NAME", conflicts_with = "database")]
+    pub database_argument: Option<PathBuf>,
+    /// Skip and report the unsupported objects of an SQLite file or dump, and the views and triggers that use them
+    #[arg(long)]
+    pub skip_unsupported: bool,
+    /// Replace an application's collation with BINARY, NOCASE or RTRIM, as in unicase=NOCASE; may be repeated
+    #[arg(long, value_name = "NAME=BUILTIN")]
+    pub collation: Vec<Replacement>,
+    /// Run an SQL dump in an existing database. With a tabular file, require that the table exists
+    #[arg(long, conflicts_with = "replace")]
+    pub append: bool,
+    /// The options for tabular files.
+    #[command(flatten)]
+    pub table: TableArgs,
 }
 
 /// Runs `ferrolite import`.
@@ -62,81 +81,67 @@ pub struct ImportArgs {
 /// # Errors
 /// Fails if the file is invalid or incomplete or changes during the import, or if the cluster is unreachable or
 /// rejects it.
-pub async fn run(args: ImportArgs) -> Result<()> {
-    Job::new(args).run().await
+#[inline(never)]
+pub fn run(args: ImportArgs) -> Started<'static> {
+    Box::pin(async move { interruptible(Box::pin(args.import(None))).await })
 }
 
 /// Runs the import for another command, which provides the success message `done` and handles Ctrl-C.
 ///
 /// # Errors
 /// Same as [`run`].
-pub async fn run_as(done: &str, args: ImportArgs) -> Result<()> {
-    #[inline(never)]
-    fn start(done: &str, args: ImportArgs) -> Started<'_> {
-        Box::pin(async { Job::new(args).import(Some(done)).await })
-    }
-    start(done, args).await
+#[inline(never)]
+pub fn run_as(done: &str, args: ImportArgs) -> Started<'_> {
+    Box::pin(async move { args.import(Some(done)).await })
 }
 
-/// The arguments that [`ImportArgs`] cannot hold.
-#[derive(Debug, Clone, Default, Args)]
-struct FurtherArgs {
-    /// Skip and report the unsupported objects of an SQLite file or dump, and the views and triggers that use them
-    #[arg(long)]
-    skip_unsupported: bool,
-    /// Replace an application's collation with BINARY, NOCASE or RTRIM, as in unicase=NOCASE; may be repeated
-    #[arg(long, value_name = "NAME=BUILTIN")]
-    collation: Vec<Replacement>,
-    /// Run an SQL dump in an existing database. With a tabular file, require that the table exists
-    #[arg(long, conflicts_with = "replace")]
-    append: bool,
-    #[command(flatten)]
-    table: TableArgs,
-}
-
-/// An import with all its options.
-#[derive(Debug, Clone)]
-pub(crate) struct Job {
-    args: ImportArgs,
-    further: FurtherArgs,
-}
-
-impl Job {
-    fn new(args: ImportArgs) -> Self {
-        Self {
-            args,
-            further: FurtherArgs::default(),
-        }
-    }
-
-    pub(crate) async fn run(self) -> Result<()> {
-        interruptible(Box::pin(self.import(None))).await
+impl ImportArgs {
+    /// Accepts `FILE NAME`, and also `NAME FILE` as in `export`.
+    fn file_and_database(&self) -> Result<(&Path, String)> {
+        let first = self.file.as_path();
+        let Some(second) = self.database_argument.as_deref() else {
+            return Ok((first, self.database.clone().unwrap_or_default()));
+        };
+        let is_input =
+            |path: &Path| path.as_os_str() == "-" || path.metadata().is_ok_and(|it| !it.is_dir());
+        let is_reversed = match (is_input(first), is_input(second)) {
+            // For example, `ferrolite import *.csv`.
+            (true, true) => {
+                return Err(Error::input(
+                    "both arguments are files; import one file at a time, and name the database with --database",
+                ));
+            }
+            // This only selects the name that is reported as missing.
+            (false, false) => first.extension().is_none() && second.extension().is_some(),
+            (_, is_second) => is_second,
+        };
+        Ok(match is_reversed {
+            true => (second, first.display().to_string()),
+            false => (first, second.display().to_string()),
+        })
     }
 
     async fn import(&self, done: Option<&str>) -> Result<()> {
-        let ImportArgs {
-            file,
-            database,
-            replace,
-            servers,
-            ..
-        } = &self.args;
+        let (file, database) = &self.file_and_database()?;
+        let servers = &self.servers;
         // Open the file first, so that an invalid file is reported before an invalid address.
         let input = Input::open_async(file).await?;
         self.check(&input)?;
-        if self.further.append {
+        if self.append {
             deletion::find(&cluster::connect(servers).await?, database).await?;
         }
         let loaded = match input.file_type() {
-            FileType::Database => self.load_pages(&input).await?,
-            FileType::Dump => dump::load(&cluster::connect(servers).await?, &input, self).await?,
+            FileType::Database => self.load_pages(&input, database).await?,
+            FileType::Dump => {
+                dump::load(&cluster::connect(servers).await?, &input, database, self).await?
+            }
             _ => {
-                let mode = match (replace, self.further.append) {
+                let mode = match (self.replace, self.append) {
                     (true, _) => TableMode::Replace,
                     (_, true) => TableMode::Append,
                     _ => TableMode::CreateOrAppend,
                 };
-                return import_table(input, &self.further.table, servers, database, mode).await;
+                return import_table(input, &self.table, servers, database, mode).await;
             }
         };
         let done = done.map_or_else(|| format!("{} imported", input.name()), str::to_owned);
@@ -147,16 +152,14 @@ impl Job {
     /// Refuses empty or unrecognized input, and options that do not apply to its format.
     fn check(&self, input: &Input) -> Result<()> {
         let name = Path::new(input.name());
-        let is_for_tables = self.further.table != TableArgs::default();
+        let is_for_tables = self.table != TableArgs::default();
         let problem = match input.file_type() {
             _ if input.bytes() == 0 => return Err(header::HeaderError::Empty.into_error(name)),
-            FileType::Dump if self.further.table.only_encoding().is_some() => return Ok(()),
+            FileType::Dump if self.table.only_encoding().is_some() => return Ok(()),
             FileType::Database | FileType::Dump if is_for_tables => {
                 "holds a whole database, so --table and the other options for tabular files do not apply"
             }
-            FileType::Database if self.further.append => {
-                "is an SQLite file, so --append does not apply"
-            }
+            FileType::Database if self.append => "is an SQLite file, so --append does not apply",
             FileType::Database | FileType::Dump => return Ok(()),
             FileType::Unknown if !is_for_tables => {
                 return Err(FileType::Unknown.refuse(name, ExpectedType::Database));
@@ -168,10 +171,10 @@ impl Job {
             {
                 "is a text file, not an SQLite database; to import it as a table, add --table"
             }
-            _ if self.args.lossy || !self.args.without.is_empty() => {
+            _ if self.lossy || !self.without.is_empty() => {
                 "is neither an SQLite file nor a dump, so --without and --lossy do not apply"
             }
-            _ if !self.further.collation.is_empty() => {
+            _ if !self.collation.is_empty() => {
                 "is neither an SQLite file nor a dump, so --collation does not apply"
             }
             _ => return Ok(()),
@@ -179,8 +182,8 @@ impl Job {
         Err(Error::input(format!("{} {problem}", input.name())))
     }
 
-    async fn load_pages(&self, input: &Input) -> Result<String> {
-        let (args, name) = (&self.args, Path::new(input.name()));
+    async fn load_pages(&self, input: &Input, database: &str) -> Result<String> {
+        let name = Path::new(input.name());
         let copy = super::wal::checkpointed_copy(input.path())?;
         let path = copy.as_deref().unwrap_or(input.path());
         header::open_as(path, name)?;
@@ -194,18 +197,18 @@ impl Job {
                 input.name()
             ));
         }
-        let client = cluster::connect(&args.servers).await?;
-        let collations = self.further.collation.iter().map(Replacement::listed);
+        let client = cluster::connect(&self.servers).await?;
+        let collations = self.collation.iter().map(Replacement::listed);
         let options = pages::Options {
-            replace: args.replace,
-            skip_unsupported: self.further.skip_unsupported,
+            replace: self.replace,
+            skip_unsupported: self.skip_unsupported,
             conversion: ConversionOptions {
-                lossy: args.lossy,
-                without: args.without.iter().cloned().chain(collations).collect(),
+                lossy: self.lossy,
+                without: self.without.iter().cloned().chain(collations).collect(),
             },
         };
-        pages::refuse_existing(&client, &options, [args.database.as_str()]).await?;
-        pages::load(&client, path, name, &args.database, &options).await
+        pages::refuse_existing(&client, &options, [database]).await?;
+        pages::load(&client, path, name, database, &options).await
     }
 }
 

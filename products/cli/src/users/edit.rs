@@ -62,6 +62,7 @@ pub(super) async fn apply(client: &Client, command: UserCommand) -> Result<Summa
         } => {
             return permissions::grant(client, &name, level.into(), &database).await;
         }
+        UserCommand::Revoke(args) => return permissions::revoke(client, &args).await,
         UserCommand::Remove { name, yes, .. } => {
             let removed = match yes {
                 true => users.remove_even_if_last(&name).await,

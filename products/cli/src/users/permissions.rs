@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 
 /// The arguments of `ferrolite user revoke`.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct RevokeArgs {
+pub struct RevokeArgs {
     /// User name, or * for the permissions of all clients
     name: String,
     /// Database name, or * for the grant on all databases. After a level, as in `write shop`, lower grants are kept

@@ -6,10 +6,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use ferrolite_cli::servers::Access;
-use ferrolite_cli::shell::{self, Input, ShellOptions};
-use ferrolite_cli::transfer::{export, import};
-use ferrolite_cli::{Error, Servers};
+use clap::Parser;
+use ferrolite_cli::{Command, Error, ShellOptions, run_shell};
 use ferrolite_client::{DatabaseInfo, ErrorCode, Value};
 use ferrolite_wire::{Request, Response, RowsBatch};
 
@@ -18,7 +16,6 @@ use crate::scripted::{Act, Leadership, Server, failure, not_leader, rows};
 fn options(server: &Server, sql: &[&str]) -> ShellOptions {
     ShellOptions {
         sql: sql.iter().map(|&text| text.to_owned()).collect(),
-        input: Input::Script,
         ..ShellOptions::new([&server.address])
     }
 }
@@ -48,7 +45,7 @@ fn fails_bad(_: usize, request: &Request) -> Option<Vec<Act>> {
 async fn a_script_stops_at_the_first_error() {
     let server = Server::start(&Leadership::default(), fails_bad).await;
     let script = "INSERT INTO a VALUES (1);\n\n-- comment\nINSERT INTO bad\nVALUES (1);\nINSERT INTO c VALUES (1);";
-    let error = shell::run(options(&server, &[script])).await.unwrap_err();
+    let error = run_shell(options(&server, &[script])).await.unwrap_err();
     assert_eq!(
         error.to_string(),
         "SQL line 4: no such table: bad [SQLITE_ERROR (1)]"
@@ -72,7 +69,7 @@ async fn a_script_may_continue_after_errors() {
     let script = "DELETE FROM bad; DELETE FROM a;\n.nonsense\nDELETE FROM b";
     let mut options = options(&server, &[script]);
     options.continue_on_error = true;
-    let error = shell::run(options).await.unwrap_err();
+    let error = run_shell(options).await.unwrap_err();
     assert!(
         matches!(error, Error::ScriptFailures { failures: 2, .. }),
         "{error}"
@@ -102,7 +99,7 @@ async fn results_go_to_a_file() {
         path("out.csv")
     );
     std::fs::write(path("inner.sql"), inner).unwrap();
-    shell::run(options(
+    run_shell(options(
         &server,
         &[&format!(".read '{}'", path("inner.sql"))],
     ))
@@ -139,7 +136,7 @@ async fn failing_over(word: &'static str, act: fn() -> Vec<Act>) -> (Server, Ser
 async fn a_refused_statement_follows_the_leader() {
     let (first, second) = failing_over("t2", not_leader).await;
     let script = "INSERT INTO t1 VALUES (1); INSERT INTO t2 VALUES (1); INSERT INTO t3 VALUES (1);";
-    shell::run(options(&first, &[script])).await.unwrap();
+    run_shell(options(&first, &[script])).await.unwrap();
     assert_eq!(
         statements(&first),
         ["INSERT INTO t1 VALUES (1);", "INSERT INTO t2 VALUES (1);"]
@@ -155,7 +152,7 @@ async fn a_refused_statement_follows_the_leader() {
 async fn a_write_without_an_answer_is_not_repeated() {
     let (first, second) = failing_over("t2", || vec![Act::Close]).await;
     let script = "INSERT INTO t1 VALUES (1); INSERT INTO t2 VALUES (1); INSERT INTO t3 VALUES (1);";
-    let error = shell::run(options(&first, &[script])).await.unwrap_err();
+    let error = run_shell(options(&first, &[script])).await.unwrap_err();
     assert!(error.to_string().contains("unknown"), "{error}");
     assert!(error.advice().unwrap().contains("check whether"), "{error}");
     assert_eq!(statements(&second), [""; 0]);
@@ -166,7 +163,7 @@ async fn a_write_without_an_answer_is_not_repeated() {
 async fn a_transaction_does_not_follow_the_leader() {
     let (first, second) = failing_over("t2", not_leader).await;
     let script = "BEGIN; INSERT INTO t1 VALUES (1); INSERT INTO t2 VALUES (1); COMMIT;";
-    let error = shell::run(options(&first, &[script])).await.unwrap_err();
+    let error = run_shell(options(&first, &[script])).await.unwrap_err();
     assert!(
         error.to_string().contains("transaction was rolled back"),
         "{error}"
@@ -225,7 +222,7 @@ async fn a_csv_file_is_imported() {
     let expected = write_csv(&file, 12_345);
     let committed = Arc::default();
     let server = Server::start(&Leadership::default(), table_server(Arc::clone(&committed))).await;
-    shell::run(options(
+    run_shell(options(
         &server,
         &[&format!(".import '{}' t", file.display())],
     ))
@@ -262,7 +259,7 @@ async fn an_import_follows_the_leader() {
     })
     .await;
     let second = Server::start(&leadership, table_server(Arc::clone(&committed))).await;
-    shell::run(options(
+    run_shell(options(
         &first,
         &[&format!(".import '{}' t", file.display())],
     ))
@@ -331,20 +328,20 @@ async fn exporter(ends_before: u64) -> Server {
     .await
 }
 
-fn servers(server: &Server) -> Servers {
-    Servers {
-        addresses: vec![server.address.clone()],
-        access: Access::default(),
-    }
+#[derive(Parser)]
+struct Line {
+    #[command(subcommand)]
+    command: Command,
 }
 
-fn export_args(server: &Server, database: &str, file: &Path, force: bool) -> export::ExportArgs {
-    export::ExportArgs {
-        database: database.to_owned(),
-        file: file.to_owned(),
-        force,
-        servers: servers(server),
-    }
+/// Runs a command whose last positional argument is `file`.
+async fn transfer(server: &Server, words: &str, file: &Path) -> ferrolite_cli::Result<()> {
+    let last = [file.to_str().unwrap(), "--servers", &server.address];
+    let words = ["ferrolite"]
+        .into_iter()
+        .chain(words.split(' '))
+        .chain(last);
+    ferrolite_cli::run(Line::parse_from(words).command).await
 }
 
 /// An export creates a complete file or none, and replaces an existing file only with `--force`.
@@ -353,27 +350,19 @@ async fn an_export_is_whole_or_not_there() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("shop.sqlite");
     let broken = exporter(3).await;
-    let error = export::run(export_args(&broken, "shop", &file, false))
-        .await
-        .unwrap_err();
+    let error = transfer(&broken, "export shop", &file).await.unwrap_err();
     assert!(error.to_string().contains("cannot export shop"), "{error}");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
 
     let whole = exporter(4).await;
-    export::run(export_args(&whole, "shop", &file, false))
-        .await
-        .unwrap();
+    transfer(&whole, "export shop", &file).await.unwrap();
     let expected = shop().concat();
     assert_eq!(std::fs::read(&file).unwrap(), expected);
-    assert!(
-        export::run(export_args(&whole, "shop", &file, false))
-            .await
-            .is_err()
-    );
-    export::run(export_args(&whole, "shop", &file, true))
+    assert!(transfer(&whole, "export shop", &file).await.is_err());
+    transfer(&whole, "export --force --database shop", &file)
         .await
         .unwrap();
-    let error = export::run(export_args(&whole, "shoe", &file, true))
+    let error = transfer(&whole, "export --force --database shoe", &file)
         .await
         .unwrap_err();
     assert_eq!(error.advice().unwrap(), "its databases are shop");
@@ -395,17 +384,9 @@ async fn an_import_sends_every_page() {
     content[92..96].copy_from_slice(&[0, 0, 0, 9]);
     std::fs::write(&file, &content).unwrap();
     let server = exporter(0).await;
-    let args = |database: &str| import::ImportArgs {
-        file: file.clone(),
-        database: database.to_owned(),
-        replace: false,
-        without: Vec::new(),
-        lossy: false,
-        servers: servers(&server),
-    };
-    let error = import::run(args("shop")).await.unwrap_err();
+    let error = transfer(&server, "import shop", &file).await.unwrap_err();
     assert!(error.advice().unwrap().contains("--replace"), "{error}");
-    import::run(args("new")).await.unwrap();
+    transfer(&server, "import new", &file).await.unwrap();
     let mut sent = Vec::new();
     let mut ends = 0;
     for (_, request) in server.log() {

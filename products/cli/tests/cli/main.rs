@@ -3,7 +3,5 @@
 mod bench;
 mod commands;
 mod import_dqlite;
-mod import_tables;
 #[path = "../../../../lib/client/tests/client/scripted/mod.rs"]
 mod scripted;
-mod shell;

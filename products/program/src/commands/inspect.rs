@@ -5,9 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use ferrolite_cli::progress::bytes;
-use ferrolite_cli::render::{Format, Mode};
-use ferrolite_cli::report::{Report, ReportFormat};
+use ferrolite_cli::{Format, Mode, Report, ReportFormat, bytes};
 use ferrolite_node::inspection::{Damage, Inspection, Verified};
 use serde_json::{Value as Json, json};
 

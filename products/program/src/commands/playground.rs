@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anstream::println;
 use clap::Args;
-use ferrolite_cli::shell::{self, ShellOptions};
+use ferrolite_cli::{ShellOptions, run_shell};
 use ferrolite_node::{Error, Node, Options};
 use tempfile::TempDir;
 
@@ -110,7 +110,7 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
         biased;
         _ = terminated.recv() => ExitCode::from(128 + 15),
         _ = hung_up.recv() => ExitCode::from(128 + 1),
-        result = shell::run(options) => ferrolite_cli::exit_code(result),
+        result = run_shell(options) => ferrolite_cli::exit_code(result),
     };
     for node in nodes.into_iter().rev() {
         // Stop without a leadership transfer, because the last nodes would have no successor.

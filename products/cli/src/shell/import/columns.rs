@@ -258,11 +258,6 @@ impl ColumnStats {
         self.values > 0 && self.tally(decimal).count == self.values && self.code(decimal).is_none()
     }
 
-    /// Returns the declared type for a column of these values.
-    pub fn declared_type(&self, decimal: Option<u8>) -> &'static str {
-        self.column_type(decimal).name()
-    }
-
     pub(super) fn column_type(&self, decimal: Option<u8>) -> ColumnType {
         match self.tally(decimal).column_type() {
             ColumnType::Numeric
@@ -359,7 +354,7 @@ impl ColumnStats {
     /// Returns a note if a text column contains what databases and R write for NULL, unless the user has chosen the marker.
     pub(super) fn note_text_markers(&self, name: &str, options: &ImportOptions) -> Option<String> {
         let marker = self.unquoted_nulls.any();
-        let marker = marker.filter(|_| options.null_text.is_none())?;
+        let marker = marker.filter(|_| options.null_texts.is_empty())?;
         Some(format!(
             "{name}: {marker} is stored as text; if that marks a missing value, use --null {}",
             shell_word(&marker.text)
@@ -515,7 +510,7 @@ mod tests {
             (&["1.10", "2,50"], Some(b','), "TEXT", Some("one format")),
         ] {
             let values = values(texts);
-            assert_eq!(values.declared_type(decimal), expected, "{texts:?}");
+            assert_eq!(values.column_type(decimal).name(), expected, "{texts:?}");
             let said = match values.are_numbers(decimal) {
                 true => None,
                 false => values.note_new("c"),

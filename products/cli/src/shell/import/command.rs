@@ -4,7 +4,7 @@ use anstream::println;
 use clap::Args;
 
 use super::encoding::Encoding;
-use super::options::{self, ExtraOptions, HEADING, ImportOptions};
+use super::options::{HEADING, ImportOptions};
 use super::{Import, print_note};
 use crate::cluster;
 use crate::error::{Error, Result};
@@ -21,42 +21,16 @@ pub struct TableArgs {
     /// Table to create or append to; by default, the file name without its extension
     #[arg(long, short = 't', value_name = "NAME", help_heading = HEADING)]
     table: Option<String>,
-    /// Skip the first N lines instead of searching for the header row
-    #[arg(long, value_name = "N", help_heading = HEADING)]
-    skip: Option<u64>,
-    /// Field separator; \t for a tab, none for a single column
-    #[arg(long, alias = "delimiter", value_name = "C", value_parser = options::separator, help_heading = HEADING)]
-    separator: Option<u8>,
-    /// Character encoding other than UTF-8 or UTF-16, such as windows-1252
-    #[arg(long, value_name = "NAME", value_parser = Encoding::named, help_heading = HEADING)]
-    encoding: Option<Encoding>,
-    /// Decimal separator: a comma or a point
-    #[arg(long, value_name = "C", value_parser = options::decimal, help_heading = HEADING)]
-    decimal: Option<u8>,
-    /// Store NULL for fields equal to TEXT, instead of unquoted empty ones; may be repeated
-    #[arg(long, value_name = "TEXT", allow_negative_numbers = true, help_heading = HEADING)]
-    null: Vec<String>,
-    /// Keep spaces around unquoted values, even if the header row has them too
-    #[arg(long, help_heading = HEADING)]
-    keep_blanks: bool,
-    /// Treat quotes as ordinary characters
-    #[arg(long, help_heading = HEADING)]
-    no_quotes: bool,
     #[command(flatten)]
-    extra: ExtraOptions,
+    options: ImportOptions,
 }
 
 impl TableArgs {
     /// The value of `--encoding`, if there is no other option. That one also applies to an SQL dump.
     pub(crate) fn only_encoding(&self) -> Option<Encoding> {
-        let encoding = self.encoding;
-        encoding.filter(|_| {
-            *self
-                == Self {
-                    encoding,
-                    ..Self::default()
-                }
-        })
+        let mut only = Self::default();
+        only.options.encoding = self.options.encoding;
+        self.options.encoding.filter(|_| *self == only)
     }
 }
 
@@ -91,13 +65,8 @@ pub async fn import_table(
     let options = ImportOptions {
         file: input.name().to_owned(),
         table: table.to_owned(),
-        skip_lines: args.skip,
-        separator: args.separator,
-        encoding: args.encoding,
-        decimal: args.decimal,
-        null_text: args.null.last().cloned(),
-        keep_blanks: args.keep_blanks,
-        no_quotes: args.no_quotes,
+        replace: mode == TableMode::Replace,
+        ..args.options.clone()
     };
     let target = Target {
         servers: servers.addresses.clone(),
@@ -105,14 +74,8 @@ pub async fn import_table(
         database: database.to_owned(),
         staleness: None,
     };
-    let extra = ExtraOptions {
-        replace: mode == TableMode::Replace,
-        null_texts: args.null.clone(),
-        ..args.extra.clone()
-    };
     let import = Import {
         options: &options,
-        extra: &extra,
         prefix: "",
         may_split: false,
     };

@@ -92,6 +92,7 @@ fn is_too_large(error: &ferrolite_client::Error) -> bool {
 ///
 /// # Errors
 /// Fails if the file has changed, the cluster is unreachable, or a row is rejected.
+#[cfg(test)]
 pub async fn load(
     connection: &mut ReconnectingSession,
     prepared: &Arc<Prepared>,
@@ -418,7 +419,7 @@ mod tests {
             ..ImportOptions::default()
         };
         let source = Source::open(&options).unwrap();
-        let plan = super::super::plan::make(&source, &options, &[], &|| true).unwrap();
+        let plan = Plan::new(&source, &options, &[], &|| true).unwrap();
         let prepared = Arc::new(Prepared {
             source,
             plan,

@@ -45,7 +45,6 @@ use crate::progress;
 use crate::render::cell;
 pub use command::{TableArgs, TableMode, import_table};
 use load::{Failure, ImportProgress, Job, Prepared};
-use options::ExtraOptions;
 pub use options::ImportOptions;
 use plan::Plan;
 use schema::{Column, EmptyTable};
@@ -77,19 +76,9 @@ pub async fn import(
     connection: &mut ReconnectingSession,
     options: &ImportOptions,
 ) -> Result<Imported> {
-    import_with(connection, options, &ExtraOptions::default()).await
-}
-
-/// Like [`import`], with all options.
-pub(super) async fn import_with(
-    connection: &mut ReconnectingSession,
-    options: &ImportOptions,
-    extra: &ExtraOptions,
-) -> Result<Imported> {
     let input = Input::open_async(source::path(options)?).await?;
     let import = Import {
         options,
-        extra,
         prefix: "-- ",
         may_split: true,
     };
@@ -113,7 +102,6 @@ fn print_note(prefix: &str, note: &str) {
 /// The steps of an import.
 struct Import<'a> {
     options: &'a ImportOptions,
-    extra: &'a ExtraOptions,
     /// The prefix of notes.
     prefix: &'static str,
     /// Whether rows that cannot be appended atomically are committed in batches. Scripts that use `.import` rely on this.
@@ -124,7 +112,7 @@ impl Import<'_> {
     /// Returns the columns that the rows must fit, or none if the import creates the table.
     async fn existing_columns(&self, connection: &mut ReconnectingSession) -> Result<Vec<Column>> {
         let mut columns = schema::columns(connection, &self.options.table).await?;
-        if self.extra.replace && !columns.is_empty() {
+        if self.options.replace && !columns.is_empty() {
             schema::check_replaceable(connection, &self.options.table).await?;
             columns.clear();
         }
@@ -133,10 +121,10 @@ impl Import<'_> {
 
     /// Runs the first pass and prints its notes.
     async fn prepare(&self, input: Input, existing: Vec<Column>) -> Result<Arc<Prepared>> {
-        let (options, extra) = (self.options.clone(), self.extra.clone());
+        let options = self.options.clone();
         let prepared = input::in_background(move |is_awaited| {
-            let source = Source::new(input, &options, &extra, is_awaited)?;
-            let plan = Plan::new(&source, &options, &extra, &existing, is_awaited)?;
+            let source = Source::new(input, &options, is_awaited)?;
+            let plan = Plan::new(&source, &options, &existing, is_awaited)?;
             Ok(Prepared {
                 source,
                 plan,
@@ -163,7 +151,7 @@ impl Import<'_> {
                 rows: 0,
             },
             in_doubt: AtomicBool::new(false),
-            no_atomic: self.extra.no_atomic,
+            no_atomic: self.options.no_atomic,
             is_over: false,
         };
         staging::drop_leftovers(connection, &self.options.table).await;
@@ -201,7 +189,7 @@ impl Running<'_> {
         prepared: &Arc<Prepared>,
     ) -> Result<(), Failure> {
         let table = self.import.options.table.as_str();
-        let (replace, no_atomic) = (self.import.extra.replace, self.no_atomic);
+        let (replace, no_atomic) = (self.import.options.replace, self.no_atomic);
         let create = prepared.plan.create.as_deref();
         let drop = replace.then(|| staging::drop_table(table));
         let direct = || Job {

@@ -34,32 +34,35 @@ The separator, the encoding and title lines above the header row are detected. O
 
 const USAGE: &str = "usage: .import [OPTIONS] FILE TABLE; .help import lists the options";
 
-/// The parsed arguments of `.import`.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+/// The options of `.import`, and those of `ferrolite import` for tabular files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct ImportOptions {
-    /// The file.
+    #[arg(skip)]
     pub file: String,
     /// The table, which is created if it does not exist.
+    #[arg(skip)]
     pub table: String,
-    /// The number of leading lines to skip. `None` skips any lines above the header.
+    /// Skip the first N lines instead of searching for the header row
+    #[arg(long = "skip", value_name = "N", help_heading = HEADING)]
     pub skip_lines: Option<u64>,
-    /// The field separator.
+    /// Field separator; \t for a tab, none for a single column
+    #[arg(long, alias = "delimiter", value_name = "C", value_parser = separator, help_heading = HEADING)]
     pub separator: Option<u8>,
-    /// The file's character encoding.
+    /// Character encoding other than UTF-8 or UTF-16, such as windows-1252
+    #[arg(long, value_name = "NAME", value_parser = Encoding::named, help_heading = HEADING)]
     pub encoding: Option<Encoding>,
-    /// The decimal separator of the file's numbers.
+    /// Decimal separator: a comma or a point
+    #[arg(long, value_name = "C", value_parser = decimal, help_heading = HEADING)]
     pub decimal: Option<u8>,
-    /// The string that represents NULL, if any.
-    pub null_text: Option<String>,
-    /// Whether whitespace around values is kept even if the header row has it too.
+    /// Store NULL for fields equal to TEXT, instead of unquoted empty ones; may be repeated
+    #[arg(long = "null", value_name = "TEXT", allow_negative_numbers = true, help_heading = HEADING)]
+    pub null_texts: Vec<String>,
+    /// Keep spaces around unquoted values, even if the header row has them too
+    #[arg(long, help_heading = HEADING)]
     pub keep_blanks: bool,
-    /// Whether quotes are ordinary characters.
+    /// Treat quotes as ordinary characters
+    #[arg(long, help_heading = HEADING)]
     pub no_quotes: bool,
-}
-
-/// The options that [`ImportOptions`] cannot hold, because programs construct it with struct literals.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
-pub(crate) struct ExtraOptions {
     /// Import the first row as data. A new table gets the columns column1, column2 and so on
     #[arg(long, alias = "no-headers", help_heading = HEADING)]
     pub(super) no_header: bool,
@@ -91,28 +94,13 @@ pub(crate) struct ExtraOptions {
     pub(super) no_atomic: bool,
     #[arg(skip)]
     pub(super) replace: bool,
-    /// Further values of `--null`.
-    #[arg(skip)]
-    pub(super) null_texts: Vec<String>,
 }
 
-/// Parses the arguments of `.import`. Options that [`ImportOptions`] has no field for are only validated.
+/// Parses the arguments of `.import`.
 ///
 /// # Errors
 /// Returns a message for the user if they are invalid.
 pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
-    parse_all(arguments).map(|(options, _)| options)
-}
-
-/// Returns the extra options in a line with an `.import` command.
-pub(crate) fn extra_in(line: &str) -> Result<ExtraOptions, String> {
-    let words = crate::shell::dot::split_words(line.trim().trim_start_matches('.'))?;
-    parse_all(words.get(1..).unwrap_or_default()).map(|(_, extra)| extra)
-}
-
-/// Like [`parse`], and also returns the extra options.
-pub(super) fn parse_all(arguments: &[String]) -> Result<(ImportOptions, ExtraOptions), String> {
-    let mut extra = ExtraOptions::default();
     let mut options = ImportOptions::default();
     let mut names = Vec::new();
     let mut words = arguments.iter();
@@ -137,20 +125,20 @@ pub(super) fn parse_all(arguments: &[String]) -> Result<(ImportOptions, ExtraOpt
             Some("separator") => options.separator = Some(separator(value()?)?),
             Some("encoding") => options.encoding = Some(Encoding::named(value()?)?),
             Some("decimal") => options.decimal = Some(decimal(value()?)?),
-            Some("null") => extra
-                .null_texts
-                .extend(options.null_text.replace(value()?.clone())),
-            Some("no-header" | "no-headers") => extra.no_header = true,
-            Some("columns") => extra.columns.extend(value()?.split(',').map(str::to_owned)),
-            Some("types" | "type") => extra.types.push(value()?.parse()?),
-            Some("sheet") => extra.sheet = Some(value()?.clone()),
-            Some("array") => extra.array = Some(value()?.clone()),
-            Some("trim") => extra.trim = true,
-            Some("skip-empty-rows") => extra.skip_empty_rows = true,
-            Some("keep-empty-rows") => extra.skip_empty_rows = false,
-            Some("escapes") => extra.escapes = true,
-            Some("no-atomic") => extra.no_atomic = true,
-            Some("replace" | "force") => extra.replace = true,
+            Some("null") => options.null_texts.push(value()?.clone()),
+            Some("no-header" | "no-headers") => options.no_header = true,
+            Some("columns") => options
+                .columns
+                .extend(value()?.split(',').map(str::to_owned)),
+            Some("types" | "type") => options.types.push(value()?.parse()?),
+            Some("sheet") => options.sheet = Some(value()?.clone()),
+            Some("array") => options.array = Some(value()?.clone()),
+            Some("trim") => options.trim = true,
+            Some("skip-empty-rows") => options.skip_empty_rows = true,
+            Some("keep-empty-rows") => options.skip_empty_rows = false,
+            Some("escapes") => options.escapes = true,
+            Some("no-atomic") => options.no_atomic = true,
+            Some("replace" | "force") => options.replace = true,
             Some("keep-blanks") => options.keep_blanks = true,
             Some("no-quotes") => options.no_quotes = true,
             Some(name) if !name.is_empty() => {
@@ -160,14 +148,11 @@ pub(super) fn parse_all(arguments: &[String]) -> Result<(ImportOptions, ExtraOpt
         }
     }
     match <[String; 2]>::try_from(names) {
-        Ok([file, table]) => Ok((
-            ImportOptions {
-                file,
-                table,
-                ..options
-            },
-            extra,
-        )),
+        Ok([file, table]) => Ok(ImportOptions {
+            file,
+            table,
+            ..options
+        }),
         Err(_) => Err(USAGE.to_owned()),
     }
 }
@@ -218,11 +203,12 @@ mod tests {
             table: "t".into(),
             skip_lines: Some(1),
             separator: Some(b'\t'),
-            encoding: Some(Encoding::Utf16Le),
+            encoding: Some(encoding_rs::UTF_16LE.into()),
             decimal: Some(b','),
-            null_text: Some("NA".into()),
+            null_texts: vec!["NA".into()],
             keep_blanks: true,
             no_quotes: true,
+            ..ImportOptions::default()
         };
         assert_eq!(read_all, Ok(expected));
         for (line, complaint) in [

@@ -8,13 +8,11 @@
 
 mod conversions;
 
-use ferrolite_wire::Value;
-
 use self::conversions::{check_types_apply, existing_conversion, new_conversion, requested_types};
 use super::columns::ColumnStats;
 use super::comments::Comments;
 use super::header_row::{self, ExistingColumn, HeaderRow, SampleRecord, Style};
-use super::options::{ExtraOptions, ImportOptions};
+use super::options::ImportOptions;
 use super::reader::{Reader, SAMPLE_BYTES, Syntax};
 use super::records::Records;
 pub use super::rows::Rows;
@@ -73,51 +71,31 @@ pub(super) enum Binding {
 }
 
 /// A row of the table.
+#[cfg(test)]
 #[derive(Debug, Clone, PartialEq)]
 pub struct Row {
     /// The row's line in the file.
     pub line: u64,
     /// A value for each of the columns.
-    pub values: Vec<Value>,
-}
-
-/// Plans the import of a file into a table with the columns `existing`, or into a new table if there are none. Stops
-/// early when `is_awaited` returns false.
-///
-/// # Errors
-/// Fails if the file is invalid. The error gives the line and, if possible, an option that may help.
-pub fn make(
-    source: &Source,
-    options: &ImportOptions,
-    existing: &[ExistingColumn],
-    is_awaited: &dyn Fn() -> bool,
-) -> Result<Plan> {
-    let existing: Vec<Column> = existing.iter().map(Column::from).collect();
-    Plan::new(
-        source,
-        options,
-        &ExtraOptions::default(),
-        &existing,
-        is_awaited,
-    )
+    pub values: Vec<ferrolite_wire::Value>,
 }
 
 impl Plan {
-    /// Like [`make`], with all options and the declared types of the columns.
-    pub(super) fn new(
+    /// Plans the import of a file into a table with the columns `existing`, or into a new table if there are none. Stops
+    /// early when `is_awaited` returns false. An error gives the line and, if possible, an option that may help.
+    pub(in crate::shell) fn new(
         source: &Source,
         options: &ImportOptions,
-        extra: &ExtraOptions,
         existing: &[Column],
         is_awaited: &dyn Fn() -> bool,
     ) -> Result<Self> {
-        check_types_apply(extra, existing, &options.table)?;
-        let scan = |options| Self::scan(source, options, extra, existing, is_awaited);
+        check_types_apply(options, existing, &options.table)?;
+        let scan = |options| Self::scan(source, options, existing, is_awaited);
         let unquoted = ImportOptions {
             no_quotes: true,
             ..options.clone()
         };
-        match scan(if extra.escapes { &unquoted } else { options }) {
+        match scan(if options.escapes { &unquoted } else { options }) {
             Err(error) if tsv::may_have_literal_quotes(&error, source, &unquoted) => {
                 let plan = scan(&unquoted).ok().filter(|plan| plan.short_rows == 0);
                 let Some(mut plan) = plan else {
@@ -135,12 +113,11 @@ impl Plan {
     fn scan(
         source: &Source,
         options: &ImportOptions,
-        extra: &ExtraOptions,
         existing: &[Column],
         is_awaited: &dyn Fn() -> bool,
     ) -> Result<Self> {
-        let (mut plan, unnamed) = Self::detect(source, options, extra, existing)?;
-        plan.escapes = extra.escapes;
+        let (mut plan, unnamed) = Self::detect(source, options, existing)?;
+        plan.escapes = options.escapes;
         let mut survey = Survey::of(&plan, source, is_awaited)?;
         plan.quotes_null_text = survey.has_unquoted_null;
         (plan.rows, plan.short_rows) = (survey.rows, survey.short_rows);
@@ -170,7 +147,7 @@ impl Plan {
 
         let has_commas = plan.syntax.separator() == Some(b';')
             || survey.columns.iter().any(ColumnStats::have_commas);
-        let requested = requested_types(extra, &plan.columns, source)?;
+        let requested = requested_types(options, &plan.columns, source)?;
         for ((name, stats), requested) in
             plan.columns.iter().zip(&mut survey.columns).zip(requested)
         {
@@ -247,14 +224,13 @@ impl Plan {
     fn detect(
         source: &Source,
         options: &ImportOptions,
-        extra: &ExtraOptions,
         existing: &[Column],
     ) -> Result<(Self, Option<u64>)> {
         let start = source.start(SAMPLE_BYTES)?;
         let mut notes = source.notes.clone();
         // A file may or may not contain the generated columns.
         let is_width_known = !existing.is_empty() && !existing.iter().any(|it| it.is_generated);
-        let width = match extra.columns.len() {
+        let width = match options.columns.len() {
             0 => is_width_known.then_some(existing.len()),
             named => Some(named),
         };
@@ -290,13 +266,13 @@ impl Plan {
         let (mut columns, mut unnamed, mut style) = (Vec::new(), None, Style::default());
         if let Some(sample) = sample {
             let head = match existing {
-                _ if extra.no_header || !extra.columns.is_empty() => {
-                    let is_filled = |it: &&Column| !(it.is_generated && extra.columns.is_empty());
+                _ if options.no_header || !options.columns.is_empty() => {
+                    let is_filled = |it: &&Column| !(it.is_generated && options.columns.is_empty());
                     let existing =
                         Vec::from_iter(existing.iter().filter(is_filled).map(ExistingColumn::from));
                     header_row::given_head(
                         &sample,
-                        &extra.columns,
+                        &options.columns,
                         &existing,
                         &options.table,
                         source,
@@ -312,14 +288,14 @@ impl Plan {
                 head.columns,
                 head.unnamed.filter(|_| options.skip_lines.is_none()),
             );
-        } else if !extra.columns.is_empty() {
+        } else if !options.columns.is_empty() {
             return Err(Error::input(format!(
                 "--columns does not apply, because the rows of {} are objects, whose keys name the columns",
                 source.name
             )));
         }
         if let Syntax::Delimited(format) = &mut syntax {
-            format.keep_blanks |= !style.is_padded && !extra.trim;
+            format.keep_blanks |= !style.is_padded && !options.trim;
         }
         let plan = Self {
             create: None,
@@ -327,16 +303,11 @@ impl Plan {
             rows: 0,
             short_rows: 0,
             notes,
-            keep_empty_rows: !extra.skip_empty_rows || matches!(syntax, Syntax::Json(_)),
+            keep_empty_rows: !options.skip_empty_rows || matches!(syntax, Syntax::Json(_)),
             quotes_strings: style.quotes_strings,
             syntax,
             first_position,
-            null_texts: options
-                .null_text
-                .iter()
-                .chain(&extra.null_texts)
-                .cloned()
-                .collect(),
+            null_texts: options.null_texts.clone(),
             escapes: false,
             quotes_null_text: false,
             conversions: Vec::new(),

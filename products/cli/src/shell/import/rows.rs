@@ -2,7 +2,7 @@
 
 use super::fields::{FieldType, Record};
 use super::json::Key;
-use super::plan::{Binding, Plan, Row};
+use super::plan::{Binding, Plan};
 use super::reader::Reader;
 use super::separator;
 use super::source::Source;
@@ -43,10 +43,11 @@ impl<'p> Rows<'p> {
     ///
     /// # Errors
     /// Fails if the file cannot be read or a line is invalid.
-    pub fn next_row(&mut self) -> Result<Option<Row>> {
+    #[cfg(test)]
+    pub fn next_row(&mut self) -> Result<Option<super::plan::Row>> {
         let mut values = Vec::new();
         let line = self.next_cells(|cell| values.push(cell.into()))?;
-        Ok(line.map(|line| Row { line, values }))
+        Ok(line.map(|line| super::plan::Row { line, values }))
     }
 
     /// Passes each [parameter](Binding) of the next row to `consume`, and returns the row's line.

@@ -12,7 +12,7 @@ use crate::sql::literal;
 
 /// A column of an existing table.
 #[derive(Debug, Clone)]
-pub(super) struct Column {
+pub(in crate::shell) struct Column {
     pub name: String,
     pub column_type: ColumnType,
     pub not_null: bool,
@@ -34,17 +34,6 @@ impl Column {
             is_generated: false,
             default: None,
         }
-    }
-}
-
-impl From<&ExistingColumn> for Column {
-    fn from(column: &ExistingColumn) -> Self {
-        let column_type = if column.is_for_numbers {
-            ColumnType::Numeric
-        } else {
-            ColumnType::Text
-        };
-        Self::new(&column.name, column_type.name())
     }
 }
 

@@ -4,10 +4,10 @@ use std::io::Write;
 
 use ferrolite_client::Transaction;
 
+use super::Job;
 use super::destination::Destination;
 use super::format::without_gzip;
 use super::writer::{TableFormat, TableWriter};
-use super::{ExportArgs, Selection};
 use crate::error::{Error, Result};
 use crate::shell::dump::{self, StoredRows};
 use crate::shell::runner::counted;
@@ -43,18 +43,17 @@ pub(super) async fn write_dump(
 /// Writes the selected tables or the query. Returns a summary, such as `3 rows of item`.
 pub(super) async fn write_tables(
     transaction: &mut Transaction<'_>,
-    args: &ExportArgs,
-    selection: &Selection,
+    job: &Job,
     format: TableFormat,
     out: &mut Destination,
 ) -> Result<String> {
     let entries = dump::read_entries(transaction, "1").await?;
-    let sources = match &selection.query {
+    let sources = match &job.selection.query {
         Some(query) => vec![("query", format!("({})", subquery(query)?))],
         None => {
-            let tables = match selection.tables.as_slice() {
-                [] => default_tables(&entries, args, format)?,
-                tables => resolve(&entries, &args.database, tables)?,
+            let tables = match job.selection.tables.as_slice() {
+                [] => default_tables(&entries, job, format)?,
+                tables => resolve(&entries, &job.database, tables)?,
             };
             let source = |name| (name, literal::identifier(name));
             tables.into_iter().map(source).collect()
@@ -80,7 +79,7 @@ pub(super) async fn write_tables(
     warnings.iter().for_each(|warning| transfer::warn(warning));
     let rows = counted(count, "row");
     Ok(match sources.as_slice() {
-        _ if selection.query.is_some() => rows,
+        _ if job.selection.query.is_some() => rows,
         [(table, _)] => format!("{rows} of {table}"),
         _ => format!("{rows} of {} tables", sources.len()),
     })
@@ -160,11 +159,11 @@ fn resolve<'e>(entries: &'e [Entry], database: &str, names: &[String]) -> Result
 /// A workbook gets all tables. Another file gets the table that it is named after, or the only one.
 fn default_tables<'e>(
     entries: &'e [Entry],
-    args: &ExportArgs,
+    job: &Job,
     format: TableFormat,
 ) -> Result<Vec<&'e str>> {
     let all = tables(entries);
-    let stem = without_gzip(&args.file).file_stem().unwrap_or_default();
+    let stem = without_gzip(&job.file).file_stem().unwrap_or_default();
     match find(entries, &stem.to_string_lossy()) {
         _ if format == TableFormat::Xlsx && !all.is_empty() => Ok(all),
         Some(table) => Ok(vec![table]),
@@ -172,7 +171,7 @@ fn default_tables<'e>(
         None => Err(Error::advised(
             format!(
                 "select the rows of {} to export with --table or --query",
-                args.database
+                job.database
             ),
             listing(entries),
         )),

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use ferrolite_wire::Value;
 
 use super::workbook::{self, Workbook};
-use crate::render::{Details, Format, Mode, Renderer, Variant, formula};
+use crate::render::{Details, Format, Mode, Renderer, formula};
 use crate::shell::runner::counted;
 
 const FORMULA: &str = "a spreadsheet would run text as a formula; for spreadsheets, export to .xlsx or use --format spreadsheet";
@@ -42,12 +42,12 @@ impl TableFormat {
 
     /// Returns `None` for a workbook.
     fn renderer(self, columns: &[String]) -> Option<Renderer> {
-        let (mode, variant) = match self {
-            Self::Csv => (Mode::Csv, Variant::Sqlite3Csv),
-            Self::SpreadsheetCsv => (Mode::Csv, Variant::Spreadsheet),
-            Self::Tsv => (Mode::Csv, Variant::Standard),
-            Self::Json => (Mode::Json, Variant::Standard),
-            Self::JsonLines => (Mode::Json, Variant::JsonLines),
+        let mode = match self {
+            Self::Csv => Mode::Sqlite3Csv,
+            Self::SpreadsheetCsv => Mode::Spreadsheet,
+            Self::Tsv => Mode::Csv,
+            Self::Json => Mode::Json,
+            Self::JsonLines => Mode::JsonLines,
             Self::Xlsx => return None,
         };
         let format = Format {
@@ -60,7 +60,7 @@ impl TableFormat {
             separator: (self == Self::Tsv).then(|| "\t".to_owned()),
             ..Details::default()
         };
-        Some(Renderer::with_variant(&format, &details, variant, columns))
+        Some(Renderer::with_details(&format, &details, columns))
     }
 }
 

@@ -10,7 +10,7 @@ use ferrolite_sql_text::collations;
 
 use self::omissions::{Omissions, Target};
 use self::script::{Script, located};
-use super::{Job, already_exists};
+use super::{ImportArgs, already_exists};
 use crate::error::{Error, Result};
 use crate::input::Input;
 use crate::progress;
@@ -30,8 +30,13 @@ const SYSTEM_DATABASES: [&str; 3] = ["ferrolite.users", "ferrolite.changes", "fe
 const PROGRESS_BYTES: usize = 64 << 10;
 
 /// Loads a dump. Returns a summary of the size and rate.
-pub(super) async fn load(client: &Client, input: &Input, job: &Job) -> Result<String> {
-    let (name, database, started) = (input.name(), &job.args.database, Instant::now());
+pub(super) async fn load(
+    client: &Client,
+    input: &Input,
+    database: &str,
+    args: &ImportArgs,
+) -> Result<String> {
+    let (name, started) = (input.name(), Instant::now());
     if SYSTEM_DATABASES
         .iter()
         .any(|it| it.eq_ignore_ascii_case(database))
@@ -53,23 +58,23 @@ pub(super) async fn load(client: &Client, input: &Input, job: &Job) -> Result<St
     let mut transaction = session.transaction().await.map_err(failed())?;
     let existing = read_entries(&mut transaction, "1").await?;
     let drops = drop_statements(&existing);
-    if job.args.replace {
+    if args.replace {
         let resets = HEADER_PRAGMAS.map(|name| format!("PRAGMA {name}=0"));
         for sql in drops.iter().chain(&resets) {
             execute(&mut transaction, sql).await.map_err(failed())?;
         }
-    } else if !drops.is_empty() && !job.further.append {
+    } else if !drops.is_empty() && !args.append {
         return Err(already_exists(database, ", or add to it with --append"));
     }
     let run = Run {
         name,
         transaction: &mut transaction,
         batch: InsertBatch::default(),
-        omissions: Omissions::new(&job.args.without),
+        omissions: Omissions::new(&args.without),
         postponed: Vec::new(),
         conversions: Vec::new(),
     };
-    let warnings = run.all(input, job).await.map_err(|error| Error::Pointed {
+    let warnings = run.all(input, args).await.map_err(|error| Error::Pointed {
         source: Box::new(error),
         pointer: "  nothing was imported".to_owned(),
     })?;
@@ -148,11 +153,11 @@ struct Run<'r, 't> {
 
 impl Run<'_, '_> {
     /// Runs the dump, and returns the warnings.
-    async fn all(mut self, input: &Input, job: &Job) -> Result<Vec<String>> {
+    async fn all(mut self, input: &Input, args: &ImportArgs) -> Result<Vec<String>> {
         let mut script = Script::new(
             self.name,
-            input.text_in(job.further.table.only_encoding())?,
-            job.args.lossy,
+            input.text_in(args.table.only_encoding())?,
+            args.lossy,
         );
         let (bar, contents) = (
             progress::bytes_bar(input.bytes(), "importing"),
@@ -175,7 +180,7 @@ impl Run<'_, '_> {
                 continue;
             }
             let Statement { mut text, line } = statement;
-            if let Some(replaced) = collations::replace(&text, &job.further.collation) {
+            if let Some(replaced) = collations::replace(&text, &args.collation) {
                 let name = self.name;
                 (self.conversions).push(format!("{name} line {line}: its collations are replaced"));
                 text = replaced;
@@ -190,9 +195,7 @@ impl Run<'_, '_> {
                 .await
                 .map_err(Error::Statement)?;
         }
-        let omitted = self
-            .omissions
-            .finish(self.name, job.further.skip_unsupported)?;
+        let omitted = self.omissions.finish(self.name, args.skip_unsupported)?;
         Ok([omitted, self.conversions, script.warnings].concat())
     }
 

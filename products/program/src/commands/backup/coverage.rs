@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use ferrolite_cli::{Error, Result, Servers, cluster};
+use ferrolite_cli::{Error, Result, Servers};
 use ferrolite_node::backup::{Archive, Backup, Cluster, History, RestorePoint, Time};
 use ferrolite_node::client::Client;
 use serde_json::Value as Json;
@@ -73,7 +73,7 @@ impl Leader {
     /// Returns `None` if the leader does not identify its cluster: it is too old, or the client may not see the status.
     async fn ask(client: &Client) -> Result<Option<Self>> {
         // Unlike the status, this request is only answered by a leader that has confirmed its leadership.
-        cluster::databases(client).await?;
+        ferrolite_cli::databases(client).await?;
         let status = client.status().await;
         let status = status.map_err(Error::client("cannot query the state of the backup"))?;
         let status: Json = serde_json::from_str(&status).map_err(failed)?;
@@ -146,7 +146,7 @@ impl Waiter<'_> {
     /// # Errors
     /// Fails if the cluster is unreachable, or the backup does not catch up.
     pub(super) async fn wait(&self, backup: &Backup, chosen: &Archive) -> Result<Option<Archive>> {
-        let client = cluster::connect(self.servers).await?;
+        let client = ferrolite_cli::connect(self.servers).await?;
         let leader = Leader::ask(&client).await?;
         if leader.is_none_or(|leader| leader.cluster != chosen.cluster()) {
             return Ok(None);

@@ -4,8 +4,7 @@
 
 use anstream::println;
 use clap::Args;
-use ferrolite_cli::interrupt::Interrupts;
-use ferrolite_cli::{Error, Result, deletion};
+use ferrolite_cli::{Error, Interrupts, Result, confirm_deletion};
 use ferrolite_node::backup::{Archive, Cluster, History};
 
 use super::selector::{choices, title};
@@ -57,7 +56,7 @@ pub(crate) async fn run(args: ForgetArgs) -> Result<()> {
     if !args.yes {
         let question = question(&title, archive);
         let cluster = args.cluster.to_string();
-        let confirming = deletion::confirm(question, &cluster, "nothing was deleted".to_owned());
+        let confirming = confirm_deletion(question, &cluster, "nothing was deleted".to_owned());
         interrupts.or_interrupt(confirming).await?;
     }
     let forgetting = async { backup.forget_history(archive).await.map_err(failed) };

@@ -89,7 +89,7 @@ pub(crate) fn bytes(archive: &Archive) -> u64 {
 
 /// Formats the size of a cluster's backup.
 pub(crate) fn size(archive: &Archive) -> String {
-    ferrolite_cli::progress::bytes(bytes(archive))
+    ferrolite_cli::bytes(bytes(archive))
 }
 
 pub(crate) fn spans_to_json(spans: &[Span]) -> Json {

@@ -5,12 +5,9 @@ use std::time::Duration;
 
 use anstream::println;
 use clap::Args;
-use ferrolite_cli::interrupt::Interrupts;
-use ferrolite_cli::progress::bytes;
-use ferrolite_cli::report::ReportFormat;
-use ferrolite_cli::transfer::export::refuse_leftovers;
-use ferrolite_cli::transfer::import::{self, ImportArgs};
-use ferrolite_cli::{Error, Result, Servers};
+use ferrolite_cli::{
+    Error, ImportArgs, Interrupts, ReportFormat, Result, Servers, bytes, refuse_leftovers,
+};
 use ferrolite_node::backup::{
     Archive, Backup, ClockStep, Database, Event, PlanError, Rebuilt, Target, Time,
 };
@@ -122,11 +119,12 @@ impl RestoreArgs {
     fn import(&self, file: PathBuf, database: String) -> ImportArgs {
         ImportArgs {
             file,
-            database,
+            database: Some(database),
             replace: self.replace,
             without: self.without.clone(),
             lossy: self.lossy,
             servers: self.servers.clone(),
+            ..ImportArgs::default()
         }
     }
 
@@ -166,7 +164,7 @@ pub(crate) async fn run(mut args: RestoreArgs) -> Result<()> {
                 "specify the name with --database",
             )
         })?;
-        return import::run(args.import(args.source.clone().into(), database)).await;
+        return ferrolite_cli::import(args.import(args.source.clone().into(), database)).await;
     }
     Interrupts::listen().or_interrupt(restore(args)).await
 }
@@ -308,7 +306,7 @@ impl<'a> Destination<'a> {
             Self::Directory(directory) => above(directory),
             Self::Cluster(_) => std::env::temp_dir(),
         };
-        let builder = ferrolite_cli::private::temporary_directory(".ferrolite-restore-");
+        let builder = ferrolite_cli::temporary_directory(".ferrolite-restore-");
         let made = builder.tempdir_in(&parent);
         made.map_err(Error::file("cannot write to", parent))
     }
@@ -317,7 +315,7 @@ impl<'a> Destination<'a> {
 async fn restore(args: RestoreArgs) -> Result<()> {
     let to = Destination::read(&args)?;
     if let Destination::File(file) = to
-        && ferrolite_cli::transfer::export::implies_other_format(file)
+        && ferrolite_cli::implies_other_format(file)
     {
         eprintln!(
             "warning: {} is written as an uncompressed SQLite file; for other formats, restore with --into and then export",
@@ -398,7 +396,7 @@ async fn restore(args: RestoreArgs) -> Result<()> {
             Destination::Cluster(name) => {
                 let file = rebuilt.file(&found.name).map_err(failed)?;
                 let import = args.import(file, name.unwrap_or(&found.name).to_owned());
-                import::run_as(&format!("{} restored", found.name), import).await?;
+                ferrolite_cli::import_as(&format!("{} restored", found.name), import).await?;
             }
         }
     }
@@ -433,7 +431,7 @@ fn check_end(wanted: Wanted, archive: &Archive, left: &Archive, is_covered: bool
 
 /// Creates the directory and returns the file path for each database. Fails if a file exists and `replaces` is not set.
 fn targets(wanted: &[&Database], directory: &Path, replaces: bool) -> Result<Vec<PathBuf>> {
-    ferrolite_cli::private::create_dir_all(directory)
+    ferrolite_cli::create_private_directory(directory)
         .map_err(Error::file("cannot create", directory))?;
     let mut names = FileNames::list(&Directory::read_only(directory)).map_err(failed)?;
     let target = |found: &&Database| {

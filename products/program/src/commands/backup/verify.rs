@@ -3,9 +3,7 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use ferrolite_cli::Error;
-use ferrolite_cli::progress::bytes;
-use ferrolite_cli::report::ReportFormat;
+use ferrolite_cli::{Error, ReportFormat, bytes};
 use ferrolite_node::backup::{Archive, Backup, Checked, Event};
 use serde_json::{Value as Json, json};
 

@@ -39,7 +39,7 @@ struct Merged {
 /// Parses the program's arguments and the file that `serve --config` names. Exits on invalid input.
 pub(crate) fn parse<P: Parser>(given: Vec<OsString>) -> P {
     #[cfg(feature = "shell")]
-    let given = ferrolite_cli::arguments::in_order(&P::command(), given);
+    let given = ferrolite_cli::arguments_in_order(&P::command(), given);
     let Some(file) = file_in(&given) else {
         return read(given).unwrap_or_else(|error| error.exit());
     };
@@ -66,7 +66,7 @@ pub(crate) fn parse<P: Parser>(given: Vec<OsString>) -> P {
 
 fn read<P: Parser>(given: Vec<OsString>) -> Result<P, clap::Error> {
     #[cfg(feature = "shell")]
-    return ferrolite_cli::arguments::parse(given);
+    return ferrolite_cli::parse_arguments(given);
     #[cfg(not(feature = "shell"))]
     P::try_parse_from(given)
 }

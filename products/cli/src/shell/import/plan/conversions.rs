@@ -2,7 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::shell::import::columns::ColumnStats;
-use crate::shell::import::options::{ExtraOptions, ImportOptions};
+use crate::shell::import::options::ImportOptions;
 use crate::shell::import::schema::Column;
 use crate::shell::import::source::Source;
 use crate::shell::import::types::{ColumnType, Conversion};
@@ -10,12 +10,12 @@ use crate::shell::import::types::{ColumnType, Conversion};
 /// Fails if `--types` selects a column of an existing table that has a declared type. A numeric column accepts a numeric type,
 /// which converts its amounts.
 pub(super) fn check_types_apply(
-    extra: &ExtraOptions,
+    options: &ImportOptions,
     existing: &[Column],
     table: &str,
 ) -> Result<()> {
     let is_selected = |column: &&Column| {
-        let mut pairs = extra.types.iter().flat_map(|list| &list.0);
+        let mut pairs = options.types.iter().flat_map(|list| &list.0);
         pairs.any(
             |(name, requested)| match name.eq_ignore_ascii_case(&column.name) {
                 true => !(requested.is_numeric() && column.column_type.is_numeric()),
@@ -40,11 +40,11 @@ pub(super) fn check_types_apply(
 
 /// Returns the type that `--types` requests for each column.
 pub(super) fn requested_types(
-    extra: &ExtraOptions,
+    options: &ImportOptions,
     columns: &[String],
     source: &Source,
 ) -> Result<Vec<Option<ColumnType>>> {
-    let pairs = || extra.types.iter().flat_map(|list| &list.0);
+    let pairs = || options.types.iter().flat_map(|list| &list.0);
     let is_known = |name: &str| {
         name == "*"
             || columns
@@ -90,7 +90,7 @@ pub(super) fn new_conversion(
         decimal: options.decimal,
         is_new: true,
         takes_amounts,
-        empty_is_null: options.null_text.is_none(),
+        empty_is_null: options.null_texts.is_empty(),
     };
     (conversion, warning.into_iter().chain(amounts).collect())
 }
@@ -114,7 +114,7 @@ pub(super) fn existing_conversion(
             .filter(|_| stats.are_numbers(options.decimal)),
         is_new: false,
         takes_amounts: false,
-        empty_is_null: !not_null && (options.null_text.is_none() || column_type.is_numeric()),
+        empty_is_null: !not_null && (options.null_texts.is_empty() || column_type.is_numeric()),
     };
     if conversion.empty_is_null {
         stats.ignore_empty();

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::shell::import::ImportOptions;
-use crate::shell::import::header_row::ExistingColumn;
-use crate::shell::import::plan::make;
+use crate::shell::import::plan::Plan;
+use crate::shell::import::schema::Column;
 use proptest::prelude::*;
 
 /// Returns the plan for a file, and its rows as strings.
@@ -328,10 +328,9 @@ proptest! {
             file: file.path().display().to_string(),
             ..ImportOptions::default()
         };
-        let column = |name: &str| ExistingColumn { name: name.to_owned(), is_for_numbers: name == "b" };
-        let existing = if exists { vec![column("a"), column("b")] } else { Vec::new() };
+        let existing = if exists { vec![Column::new("a", "TEXT"), Column::new("b", "NUMERIC")] } else { Vec::new() };
         let planned = Source::open(&options)
-            .and_then(|source| Ok((make(&source, &options, &existing, &|| true)?, source)));
+            .and_then(|source| Ok((Plan::new(&source, &options, &existing, &|| true)?, source)));
         if let Ok((plan, source)) = planned {
             let mut rows = plan.rows(&source).unwrap();
             let mut count = 0;

@@ -35,8 +35,8 @@ fn read(
         .chain([name, "t"])
         .map(str::to_owned)
         .collect();
-    let (options, extra) = options::parse_all(&words).unwrap();
-    let mut source = Source::new(Input::open(&path)?, &options, &extra, &|| true)?;
+    let options = options::parse(&words).unwrap();
+    let mut source = Source::new(Input::open(&path)?, &options, &|| true)?;
     source.name = name.to_owned();
     let column = |definition: &&str| {
         let (name, declared) = definition.split_once(' ').unwrap_or((definition, ""));
@@ -47,7 +47,7 @@ fn read(
         }
     };
     let existing: Vec<Column> = existing.iter().map(column).collect();
-    let plan = Plan::new(&source, &options, &extra, &existing, &|| true)?;
+    let plan = Plan::new(&source, &options, &existing, &|| true)?;
     let (mut all, mut rows) = (Vec::new(), plan.rows(&source)?);
     while let Some(row) = rows.next_row()? {
         all.push(row.values);

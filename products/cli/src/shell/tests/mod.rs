@@ -2,18 +2,19 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
-use ferrolite_cli::servers::Access;
-use ferrolite_cli::shell::reconnect::{ReconnectingSession, Target};
-use ferrolite_cli::shell::{self, Input, ShellOptions};
+mod import_tables;
+
 use ferrolite_client::{ErrorCode, Value};
 use ferrolite_wire::{Request, Response, RowsBatch};
 
 use crate::scripted::{Act, Leadership, Server, failure, rows};
+use crate::servers::Access;
+use crate::shell::reconnect::{ReconnectingSession, Target};
+use crate::shell::{self, ShellOptions};
 
 fn options(server: &Server, sql: &str) -> ShellOptions {
     ShellOptions {
         sql: vec![sql.to_owned()],
-        input: Input::Script,
         ..ShellOptions::new([&server.address])
     }
 }

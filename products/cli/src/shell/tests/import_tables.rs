@@ -5,17 +5,17 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use ferrolite_cli::progress;
-use ferrolite_cli::servers::Access;
-use ferrolite_cli::shell::import::load::{self, ImportProgress, Prepared};
-use ferrolite_cli::shell::import::source::Source;
-use ferrolite_cli::shell::import::{ImportOptions, plan};
-use ferrolite_cli::shell::reconnect::{ReconnectingSession, Target};
-use ferrolite_cli::shell::{self, Input, ShellOptions};
 use ferrolite_client::{ErrorCode, Value};
 use ferrolite_wire::{Request, Response, RowsBatch};
 
+use crate::progress;
 use crate::scripted::{Act, Leadership, Server, failure, not_leader};
+use crate::servers::Access;
+use crate::shell::import::load::{self, ImportProgress, Prepared};
+use crate::shell::import::source::Source;
+use crate::shell::import::{ImportOptions, plan::Plan};
+use crate::shell::reconnect::{ReconnectingSession, Target};
+use crate::shell::{self, ShellOptions};
 
 /// The CREATE statements and values of each committed transaction.
 type Committed = Arc<Mutex<Vec<Vec<String>>>>;
@@ -70,7 +70,7 @@ fn empty_server(
     }
 }
 
-async fn import(content: &str) -> (Result<(), ferrolite_cli::Error>, Vec<Vec<String>>) {
+async fn import(content: &str) -> (Result<(), crate::Error>, Vec<Vec<String>>) {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("f.csv");
     std::fs::write(&file, content).unwrap();
@@ -78,7 +78,6 @@ async fn import(content: &str) -> (Result<(), ferrolite_cli::Error>, Vec<Vec<Str
     let server = Server::start(&Leadership::default(), empty_server(&committed)).await;
     let options = ShellOptions {
         sql: vec![format!(".import '{}' t", file.display())],
-        input: Input::Script,
         ..ShellOptions::new([&server.address])
     };
     let ran = shell::run(options).await;
@@ -133,7 +132,7 @@ async fn a_large_import_resumes_after_failover() {
         ..ImportOptions::default()
     };
     let source = Source::open(&options).unwrap();
-    let plan = plan::make(&source, &options, &[], &|| true).unwrap();
+    let plan = Plan::new(&source, &options, &[], &|| true).unwrap();
     let prepared = Arc::new(Prepared {
         source,
         plan,
@@ -198,7 +197,6 @@ async fn an_unknown_commit_is_resolved() {
         .await;
         let options = ShellOptions {
             sql: vec![format!(".import '{}' t", file.display())],
-            input: Input::Script,
             ..ShellOptions::new([&server.address])
         };
         shell::run(options).await.unwrap();
@@ -234,7 +232,6 @@ async fn a_cancelled_import_drops_its_staging_table() {
     .await;
     let options = ShellOptions {
         sql: vec![format!(".import '{}' t", file.display())],
-        input: Input::Script,
         ..ShellOptions::new([&server.address])
     };
     let table = tokio::select! {
