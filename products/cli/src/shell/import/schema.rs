@@ -14,7 +14,7 @@ use crate::sql::literal;
 #[derive(Debug, Clone)]
 pub(in crate::shell) struct Column {
     pub name: String,
-    pub column_type: ColumnType,
+    pub(super) column_type: ColumnType,
     pub not_null: bool,
     /// Whether the column stores every value with the type in which it is bound.
     pub is_untyped: bool,

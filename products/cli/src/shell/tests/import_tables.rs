@@ -13,7 +13,7 @@ use crate::scripted::{Act, Leadership, Server, failure, not_leader};
 use crate::servers::Access;
 use crate::shell::import::load::{self, ImportProgress, Prepared};
 use crate::shell::import::source::Source;
-use crate::shell::import::{ImportOptions, plan::Plan};
+use crate::shell::import::{options, plan::Plan};
 use crate::shell::reconnect::{ReconnectingSession, Target};
 use crate::shell::{self, ShellOptions};
 
@@ -126,11 +126,7 @@ async fn a_large_import_resumes_after_failover() {
     .await;
     let _second = Server::start(&leadership, empty_server(&committed)).await;
 
-    let options = ImportOptions {
-        file: file.display().to_string(),
-        table: "t".to_owned(),
-        ..ImportOptions::default()
-    };
+    let options = options::parse(&[file.display().to_string(), "t".to_owned()]).unwrap();
     let source = Source::open(&options).unwrap();
     let plan = Plan::new(&source, &options, &[], &|| true).unwrap();
     let prepared = Arc::new(Prepared {
