@@ -1,4 +1,6 @@
 //! Metrics in the Prometheus text exposition format.
+//!
+//! The crate `prometheus` cannot encode a family without samples, which a node lists until its first event.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,8 @@
-//! Query string parsing and percent-decoding.
+//! The parameters in a query string.
 
 use std::time::Duration;
 
 use ferrolite_time::{Units, parse_nanos};
-use percent_encoding::percent_decode_str;
 
 use crate::refusal::Refusal;
 
@@ -20,13 +19,11 @@ impl QueryString {
     pub(crate) fn new(query: Option<&str>) -> Self {
         let (mut text, mut ends) = (String::new(), Vec::new());
         let mut append = |part: &str| {
-            text.push_str(&decode(&part.replace('+', " ")));
+            text.push_str(part);
             u32::try_from(text.len()).unwrap_or(u32::MAX)
         };
-        let pairs = query.unwrap_or_default().split('&');
-        for pair in pairs.filter(|pair| !pair.is_empty()) {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            ends.push((append(name), append(value)));
+        for (name, value) in form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
+            ends.push((append(&name), append(&value)));
         }
         Self { text, ends }
     }
@@ -96,11 +93,6 @@ fn duration(text: &str) -> Option<Duration> {
     Some(Duration::new(seconds, (nanos % SECOND).try_into().ok()?))
 }
 
-/// Percent-decodes a string. Invalid escapes are kept, and invalid UTF-8 is replaced.
-pub(crate) fn decode(text: &str) -> String {
-    percent_decode_str(text).decode_utf8_lossy().into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used)]
@@ -157,8 +149,8 @@ mod tests {
     /// Decoding accepts any input.
     #[test]
     fn percent_signs() {
-        assert_eq!(decode("a%20b%C3%A4%"), "a bä%");
-        assert_eq!(decode("%f"), "%f");
-        assert_eq!(decode("%ff"), "\u{fffd}");
+        let given = QueryString::new(Some("a=a%20b%C3%A4%&b=%f&c=%ff"));
+        let values = ["a", "b", "c"].map(|name| given.get(name).unwrap());
+        assert_eq!(values, ["a bä%", "%f", "\u{fffd}"]);
     }
 }

@@ -4,9 +4,7 @@ use std::borrow::Cow;
 
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-
-use crate::query_string::decode;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 /// The database for requests that name none.
 pub(crate) const DEFAULT: &str = "default";
@@ -95,7 +93,7 @@ impl<'p> Target<'p> {
         let named = path.strip_prefix("/dev/").and_then(split);
         let named = named.or_else(|| split(path.strip_prefix('/')?));
         let (database, path) = match named {
-            Some((name, rest)) => (decode(name).into(), rest),
+            Some((name, rest)) => (percent_decode_str(name).decode_utf8_lossy(), rest),
             None => (Cow::Borrowed(DEFAULT), path),
         };
         let exact = EXACT.iter().find(|known| **known == path);
@@ -113,7 +111,9 @@ impl<'p> Target<'p> {
         let name = name.strip_prefix("/dev/").or(name.strip_prefix('/'));
         let is_known = name.is_none_or(|name| !name.is_empty() && !name.contains('/'));
         Self {
-            database: name.map_or(Cow::Borrowed(DEFAULT), |name| decode(name).into()),
+            database: name.map_or(Cow::Borrowed(DEFAULT), |name| {
+                percent_decode_str(name).decode_utf8_lossy()
+            }),
             is_named: name.is_some(),
             route: is_known.then_some(WEBSOCKET),
         }

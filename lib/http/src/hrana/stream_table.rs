@@ -9,10 +9,11 @@
 //!
 //! A stream belongs to the user who opened it. It is closed when that user loses a right that it depends on.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hashlink::LruCache;
 use hyper::StatusCode;
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
@@ -35,7 +36,7 @@ pub(crate) struct StreamTable {
     timeout: Duration,
     max_streams: usize,
     waiting: Mutex<HashMap<String, Waiting>>,
-    notified: Mutex<VecDeque<String>>,
+    notified: Mutex<LruCache<String, ()>>,
 }
 
 struct Waiting {
@@ -62,7 +63,7 @@ impl StreamTable {
             timeout,
             max_streams,
             waiting: Mutex::default(),
-            notified: Mutex::default(),
+            notified: Mutex::new(LruCache::new(MAX_NOTIFIED)),
         }
     }
 
@@ -111,15 +112,7 @@ impl StreamTable {
 
     /// Records that the expiry of this baton's stream is being reported. Returns whether it was reported before.
     pub(super) fn mark_notified(&self, baton: &str) -> bool {
-        let mut notified = self.notified.lock();
-        if notified.iter().any(|known| known == baton) {
-            return true;
-        }
-        if notified.len() >= MAX_NOTIFIED {
-            notified.pop_front();
-        }
-        notified.push_back(baton.to_owned());
-        false
+        self.notified.lock().insert(baton.to_owned(), ()).is_some()
     }
 
     /// Stores a stream for the client's next request, unless a new stream would be equivalent.

@@ -36,7 +36,7 @@ impl ChangeCount {
     }
 }
 
-/// The latest count for each database and sender, newest first.
+/// The latest count for each database and sender, newest first. An `LruCache` would need more code, for its key.
 #[derive(Default)]
 pub(crate) struct ChangeCounts(Mutex<VecDeque<(String, Permit, ChangeCount)>>);
 
