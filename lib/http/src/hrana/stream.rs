@@ -186,7 +186,9 @@ impl Stream {
     ) -> Result<ExecSummary, RequestError> {
         let (sql, at) = (Arc::clone(&statement.sql), statement.at);
         let text = sql.get(at..).unwrap_or_default();
-        if self.has_lost_counts && baton::reads_change_counters(text) {
+        // A replay takes its results from the log.
+        let lacks_counts = self.has_lost_counts && !self.session.attempt.is_replay();
+        if lacks_counts && baton::reads_change_counters(text) {
             let message = "last_insert_rowid(), changes() and total_changes() are unavailable: the stream that made the writes has expired";
             return Err(StreamError::new("STREAM_EXPIRED", message).into());
         }

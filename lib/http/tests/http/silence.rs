@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_http::Leader;
+use ferrolite_wire::outcome::{Item, Outcome as Resolution, Step};
 use ferrolite_wire::{ErrorCode, Value};
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
@@ -218,6 +219,25 @@ async fn writes_are_not_retried() {
         client.post("/db/execute", r#"["INSERT"]"#).await;
         assert_eq!(leader.ran(), ["INSERT"]);
     }
+}
+
+/// The write has committed in a stream that had the counters, and its replay needs none.
+#[tokio::test(start_paused = true)]
+async fn a_write_that_reads_counters_is_resolved() {
+    let ([leader, follower, _], mut client) = cluster().await;
+    let (sql, mut transcript) = ("INSERT last_insert_rowid()", Vec::new());
+    let step = Step {
+        sql_bytes: sql.len(),
+        last_insert_id: 8,
+        ..Step::default()
+    };
+    Item::End(step).append(&mut transcript, 99);
+    *leader.resolution.lock() = Some(Resolution::Committed(transcript.into()));
+    follower.silence_connections();
+    let body = pipeline(Some(&format!("{}c", "0".repeat(32))), &[sql]);
+    let answer = client.post("/v2/pipeline", &body).await;
+    assert!(answer.contains(r#""last_insert_rowid":"8""#), "{answer}");
+    assert!(leader.ran().is_empty());
 }
 
 /// A query that turns out to write is neither repeated nor reported as undone.
