@@ -1,5 +1,7 @@
 //! Streams whose session on the leader is lost.
 
+use ferrolite_wire::outcome::{Item, Outcome as Resolution, Step};
+
 use super::*;
 
 /// Runs statements through a follower, which then becomes the leader.
@@ -74,6 +76,31 @@ async fn only_reads_are_repeated_after_silence() {
     assert_eq!(socket.error(execute(1, "INSERT")).await, "LEADER_LOST");
     socket.run("SELECT").await;
     assert_eq!(leader.ran(), ["SELECT"; 3]);
+}
+
+/// The request never reaches the leader, which then reports the given outcome.
+#[tokio::test(start_paused = true)]
+async fn a_lost_write_is_resolved() {
+    let step = Step {
+        sql_bytes: "INSERT".len(),
+        last_insert_id: 7,
+        ..Step::default()
+    };
+    let mut transcript = Vec::new();
+    Item::End(step).append(&mut transcript, 99);
+    for (resolution, rowid, runs) in [
+        (Resolution::Committed(transcript.into()), "7", 0),
+        (Resolution::NotCommitted, "0", 1),
+    ] {
+        let (leader, follower) = pair();
+        *leader.resolution.lock() = Some(resolution);
+        let mut socket = Socket::of(&server(&follower)).await;
+        socket.run("SELECT").await;
+        leader.ran();
+        follower.silence_connections();
+        assert_eq!(socket.run("INSERT").await["last_insert_rowid"], rowid);
+        assert_eq!(leader.ran(), vec!["INSERT"; runs]);
+    }
 }
 
 #[tokio::test(start_paused = true)]
