@@ -148,23 +148,31 @@ impl ClientFactory {
         provider: &GcpCredentialProvider,
         endpoint: &str,
     ) -> object_store::Result<Built> {
-        // The library requests `BASE/BUCKET/NAME`.
-        let client = |root: &str| {
-            let (parents, last) = root.rsplit_once('/').unwrap_or_default();
+        let client = |base: &str, bucket: &str| {
             GoogleCloudStorageBuilder::new()
                 .with_credentials(Arc::clone(provider))
                 .with_http_connector(self.transport.clone())
                 .with_crypto_provider(Arc::new(Crypto))
                 .with_retry(retry())
-                .with_base_url(&format!("{endpoint}{}", encode(parents)))
-                .with_bucket_name(last)
+                .with_base_url(base)
+                .with_bucket_name(bucket)
                 .build()
         };
-        let bucket = format!("/{}", self.store.bucket);
-        // As for S3, the backup's path is part of the base URL.
-        let root = format!("{bucket}/{}", self.store.path);
-        let objects = Arc::new(client(root.trim_end_matches('/'))?);
-        Ok((objects.clone(), objects, Arc::new(client(&bucket)?)))
+        let Store { bucket, path, .. } = &self.store;
+        let listings = client(endpoint, bucket)?;
+        let objects: Arc<dyn ObjectStore> = match Path::parse(path) {
+            Ok(root) if root.as_ref() == path => Arc::new(PrefixStore::new(listings.clone(), root)),
+            // A path with an empty segment cannot be a prefix. It takes the bucket's place in `BASE/BUCKET/NAME`.
+            _ => {
+                let root = format!("/{bucket}/{path}");
+                let (parents, last) = root
+                    .trim_end_matches('/')
+                    .rsplit_once('/')
+                    .unwrap_or_default();
+                Arc::new(client(&format!("{endpoint}{}", encode(parents)), last)?)
+            }
+        };
+        Ok((objects.clone(), objects, Arc::new(listings)))
     }
 
     fn azure(

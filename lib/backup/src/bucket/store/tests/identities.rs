@@ -160,6 +160,28 @@ impl Machine {
     }
 }
 
+/// Google's API names an object by its bucket and its complete key. Keys stay as earlier releases wrote them.
+#[tokio::test]
+async fn google_objects_are_named_within_their_bucket() {
+    let machine = Machine::new().await;
+    for (path, request) in [
+        ("", "/b/x"),
+        ("shop", "/b/shop%2Fx"),
+        ("ä/b c%20", "/b/%C3%A4%2Fb%20c%2520%2Fx"),
+        ("a//b", "/b/a//b/x"),
+    ] {
+        let (state, endpoint) = start(s3).await;
+        let location = format!("gs://b/{path}?endpoint={endpoint}&credentials=instance");
+        let bucket = S3::new(&machine.settings(&location, &[]).unwrap()).unwrap();
+        round_trip(&bucket).await;
+        bucket.delete("x").await.unwrap();
+        let requests = std::mem::take(&mut state.lock().unwrap().requests);
+        let sent = Vec::from_iter(requests.iter().map(|it| it.uri().path()));
+        assert_eq!(sent, [request; 3]);
+        behaves(&bucket).await;
+    }
+}
+
 /// The scheme, the setting, the header that the store then receives, and the number of requests for one credential.
 const ROLES: [(&str, &str, &str, usize); 6] = [
     ("s3", "credentials=instance", "instance", 3),
