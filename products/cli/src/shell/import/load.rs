@@ -3,13 +3,15 @@
 //! Rows are sent in multi-row prepared statements. A transaction that fails because of a leader change is retried. If a
 //! row is rejected, the error names its line.
 
+mod batches;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolite_client::{Session, Transaction};
 use ferrolite_wire::Value;
 
-use super::batches::{Batch, Batches};
+use self::batches::{Batch, Batches};
 use super::plan::{Binding, Plan};
 use super::source::Source;
 use crate::error::{Error, Result};

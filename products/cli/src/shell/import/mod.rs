@@ -6,7 +6,6 @@
 //!
 //! Each automatic decision is reported on standard error, with the option that overrides it.
 
-mod batches;
 pub mod columns;
 mod command;
 mod comments;

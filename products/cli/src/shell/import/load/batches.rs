@@ -5,10 +5,10 @@ use std::sync::Arc;
 use ferrolite_wire::Value;
 use tokio::sync::mpsc;
 
-use super::load::Prepared;
-use super::types::Cell;
+use super::Prepared;
 use crate::error::Result;
 use crate::input;
+use crate::shell::import::types::Cell;
 
 /// A batch ends with the row that reaches this number of bytes.
 const BATCH_BYTES: usize = 1 << 20;
