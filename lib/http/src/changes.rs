@@ -18,10 +18,11 @@ use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Method, Response, StatusCode};
 
 use crate::access::Rights;
+use crate::access::permit::Permit;
 use crate::body::{self, Body, CHUNK_BYTES, Output};
+use crate::failure::Failure;
 use crate::memory::Buffer;
-use crate::node::{ChangeSink, Chunks, Failure, Subscription};
-use crate::permit::Permit;
+use crate::node::{ChangeSink, Chunks, Subscription};
 use crate::refusal::Refusal;
 use crate::service::{Call, Service};
 

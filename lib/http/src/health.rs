@@ -6,8 +6,8 @@
 
 use hyper::StatusCode;
 
-use crate::erased::DynNode;
 use crate::json::number;
+use crate::node::erased::DynNode;
 use crate::query_string::QueryString;
 
 /// The response to `/readyz`.

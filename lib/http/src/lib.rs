@@ -14,55 +14,50 @@
 
 mod access;
 mod body;
-mod body_budget;
 mod changes;
 mod compatibility;
-mod connection;
 mod cross_origin;
-mod delivery;
-mod erased;
 mod execution;
+mod failure;
 mod forward;
+mod headers;
 mod health;
-mod heartbeat;
 mod hrana;
 mod json;
 mod limits;
-mod members;
 mod memory;
 mod metrics;
 mod node;
-mod permit;
-mod pretty;
 mod proxy;
 mod query_string;
 mod refusal;
 mod replicas;
-mod reply;
-mod repoll;
 mod route;
 mod rqlite;
 mod server;
 mod service;
 mod status_page;
-mod upload;
+mod task;
+mod websocket;
 
+pub use self::access::permit::{Authority, Pending, Permit};
 pub use self::access::{AccessLevel, Credentials, Forwarded, Rights};
+pub use self::body::upload::Upload;
 pub use self::compatibility::Compatibility;
 pub use self::cross_origin::Browsers;
+pub use self::failure::Failure;
 pub use self::limits::Limits;
 pub use self::metrics::{Family, Kind, Sample};
-pub use self::node::{
-    ChangeSink, Check, Chunks, Column, Description, ExecSummary, Failure, Interrupter, Leader,
-    Node, ReadConsistency, ResultHeader, Role, Rows, Session, Statement, Status, Subscription,
-};
-pub use self::permit::{Authority, Pending, Permit};
-pub use self::proxy::{Cluster, NoSession, Proxy};
-pub use self::refusal::Refusal;
-pub use self::replicas::ReplicaFrames;
-pub use self::server::{Options, Server, is_http};
-pub use self::status_page::{
+pub use self::node::report::{
     AttachedActivity, BackupState, Database, Disk, Load, MemberInfo, Protection, Report, RoundTrip,
     StatementStats, Times, Transaction, Warning,
 };
-pub use self::upload::Upload;
+pub use self::node::{
+    ChangeSink, Check, Chunks, Column, Description, ExecSummary, Interrupter, Leader, Node,
+    ReadConsistency, ReplicaFrames, ResultHeader, Role, Rows, Session, Statement, Status,
+    Subscription,
+};
+pub use self::proxy::{Cluster, NoSession, Proxy};
+pub use self::refusal::Refusal;
+pub use self::server::{Server, is_http};
+pub use self::service::Options;

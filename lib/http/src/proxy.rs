@@ -11,13 +11,14 @@ use ferrolite_wire::outcome::Horizon;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::access::{Credentials, Rights};
+use crate::body::upload::Upload;
+use crate::failure::Failure;
 use crate::metrics::Family;
 use crate::node::{
-    Check, Chunks, Description, ExecSummary, Failure, Interrupter, Leader, Node, ReadConsistency,
-    Role, Rows, Session, Statement, Status,
+    Check, Chunks, Description, ExecSummary, Interrupter, Leader, Node, ReadConsistency, Role,
+    Rows, Session, Statement, Status,
 };
 use crate::refusal::Refusal;
-use crate::upload::Upload;
 
 /// A cluster as seen from the outside.
 pub trait Cluster: Send + Sync + 'static {

@@ -3,7 +3,7 @@
 use ferrolite_wire::ErrorCode;
 use hyper::StatusCode;
 
-use crate::node::Failure;
+use crate::failure::Failure;
 
 /// The code of a request that had no effect and may be retried on another node.
 pub(crate) const UNDONE: &str = "NOT_LEADER";

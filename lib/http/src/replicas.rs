@@ -5,29 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hyper::{Method, Response, StatusCode};
 
+use crate::body::reply::{self, reply};
 use crate::body::{self, Body};
-use crate::node::Chunks;
+use crate::node::{Chunks, ReplicaFrames};
 use crate::refusal::Refusal;
-use crate::reply::{self, reply};
 use crate::service::{Call, Service};
 
 const BINARY: &str = "application/octet-stream";
-
-/// The response to a replica's request for frames.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReplicaFrames {
-    /// One or more frames in the format of SQLite's WAL, in chunks that responses may share.
-    Some(Vec<Bytes>),
-    /// The generation has no more frames.
-    End {
-        /// The client continues with the next generation until it has reached this one.
-        newest: u32,
-    },
-}
-
-pub(crate) fn handles(route: &str) -> bool {
-    matches!(route, "/info" | "/export/" | "/sync/")
-}
 
 /// The body of the 404 response for a path.
 pub(crate) fn unsupported(path: &str) -> &'static str {

@@ -135,6 +135,21 @@ pub(crate) fn path(database: &str, route: &str) -> String {
     format!("/{}{route}", utf8_percent_encode(database, ESCAPED))
 }
 
+/// Whether a route belongs to Hrana.
+pub(crate) fn is_hrana(route: &str) -> bool {
+    matches!(route.as_bytes(), [b'/', b'v', b'0'..=b'9', ..])
+}
+
+/// Whether the response to a request for `path` is useless without its end.
+pub(crate) fn ends_with_baton(path: &str) -> bool {
+    path.ends_with("/pipeline")
+}
+
+/// Whether a route belongs to libSQL's embedded replicas.
+pub(crate) fn is_replica(route: &str) -> bool {
+    matches!(route, "/info" | "/export/" | "/sync/")
+}
+
 /// Splits `NAME/db/…`.
 fn split(path: &str) -> Option<(&str, &str)> {
     let (name, rest) = path.split_at(path.find('/')?);

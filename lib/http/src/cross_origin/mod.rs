@@ -22,7 +22,7 @@ use hyper::{HeaderMap, Method, StatusCode};
 pub use self::config::Browsers;
 pub(crate) use self::config::{authority, host_name, is_address};
 use self::config::{authority_of, is_loopback};
-use crate::erased::DynNode;
+use crate::node::erased::DynNode;
 use crate::refusal::Refusal;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");

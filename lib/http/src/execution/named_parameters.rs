@@ -10,7 +10,7 @@ use ferrolite_sql_text::{Parameters, statements};
 use ferrolite_wire::{ErrorCode, Value};
 
 use super::read_only::begins_with;
-use crate::node::Failure;
+use crate::failure::Failure;
 
 /// The values that a client sends with its SQL.
 #[derive(Debug, Clone, Default, PartialEq)]

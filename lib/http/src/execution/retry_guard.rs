@@ -18,12 +18,13 @@ use hyper::header::HeaderName;
 use parking_lot::Mutex;
 
 use crate::access::AccessLevel;
-use crate::erased::AnySession;
-use crate::execution::discard_rows::DiscardRows;
 use crate::execution::read_only::is_query;
 use crate::execution::script_progress::Observer;
+use crate::failure::Failure;
 use crate::forward::tickets::{self, TICKET};
-use crate::node::{Column, ExecSummary, Failure, ResultHeader, Rows, Statement};
+use crate::node::discard_rows::DiscardRows;
+use crate::node::erased::AnySession;
+use crate::node::{Column, ExecSummary, ResultHeader, Rows, Statement};
 
 /// Marks a request that is sent again although an earlier attempt may have been executed.
 pub(crate) const RESENT: HeaderName = HeaderName::from_static("x-ferrolite-resent");

@@ -4,7 +4,8 @@ use ferrolite_sql_text::lexer::{TokenKind, tokens};
 use ferrolite_wire::Value;
 
 use super::read_only::Effect;
-use crate::node::{Failure, ResultHeader, Rows};
+use crate::failure::Failure;
+use crate::node::{ResultHeader, Rows};
 
 /// See the [module](self).
 pub(crate) struct ScriptProgress {

@@ -1,4 +1,4 @@
-//! Keepalives from a forwarding node to the leader, which [releases the locks](crate::delivery) of a silent node's clients.
+//! Keepalives from a forwarding node to the leader, which [releases the locks](crate::forward::delivery) of a silent node's clients.
 //!
 //! A process identifies itself by a random token. Each forwarded request that may take a lock has the header
 //! `X-Ferrolite-Relay: TOKEN NUMBER`. While such a request runs, or its stream may be open, the node also sends
@@ -16,10 +16,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::pool::ConnectionPool;
 use crate::body::{self, Body, Watcher};
-use crate::erased::{DynNode, boxed};
-use crate::heartbeat::SILENCE_TIMEOUT;
-use crate::route::Target;
-use crate::{hrana, members};
+use crate::forward::heartbeat::SILENCE_TIMEOUT;
+use crate::forward::members;
+use crate::node::erased::DynNode;
+use crate::route::{self, Target};
+use crate::task::boxed;
 
 const RELAY: HeaderName = HeaderName::from_static("x-ferrolite-relay");
 pub(crate) const KEEPALIVE: HeaderName = HeaderName::from_static("x-ferrolite-keepalive");
@@ -106,11 +107,11 @@ impl Keepalives {
         request.headers_mut().remove(KEEPALIVE);
         let (token, path) = (self.token?, request.uri().path());
         let route = Target::new(path).route?;
-        let has_stream = hrana::handles(route);
+        let has_stream = route::is_hrana(route);
         if !has_stream && !matches!(route, "/db/execute" | "/db/request" | "/db/load") {
             return None;
         }
-        let ends_with_baton = hrana::ends_with_baton(path);
+        let ends_with_baton = route::ends_with_baton(path);
         let mut state = self.state.lock();
         state.last_number += 1;
         let number = state.last_number;

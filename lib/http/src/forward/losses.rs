@@ -5,7 +5,7 @@
 
 use tokio::time::Instant;
 
-use crate::heartbeat::{INTERVAL, LastHeard};
+use crate::forward::heartbeat::{INTERVAL, LastHeard};
 use crate::refusal::Refusal;
 
 /// The leaders that one request has lost so far.

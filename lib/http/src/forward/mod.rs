@@ -1,100 +1,48 @@
 //! Request forwarding from a follower to the leader. Bodies are streamed in both directions.
 
+pub(crate) mod delivery;
+pub(crate) mod heartbeat;
 pub(crate) mod keepalive;
 mod losses;
+pub(crate) mod members;
 mod pool;
 pub(crate) mod tickets;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolite_memory::Account;
 use http_body_util::BodyExt;
 use hyper::header::{
     CONNECTION, EXPECT, HOST, HeaderName, LOCATION, TE, TRAILER, TRANSFER_ENCODING, UPGRADE,
 };
 use hyper::http::{HeaderValue, request, uri};
-use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
+use hyper::{Request, Response, StatusCode, Uri, Version};
 
+use self::heartbeat::SILENCE_TIMEOUT;
 use self::keepalive::Keepalives;
 pub(crate) use self::losses::Losses;
 use self::losses::Sent;
 use self::pool::{ConnectionPool, PooledConnection};
-use crate::body::Body;
+use crate::access::permit::Permit;
+use crate::body::{Body, reply};
 use crate::compatibility::Tenant;
 use crate::cross_origin::BROWSER_HEADERS;
-use crate::erased::DynNode;
-use crate::heartbeat::SILENCE_TIMEOUT;
+use crate::headers::{FORWARDED, USER};
 use crate::node::Leader;
-use crate::permit::Permit;
-use crate::query_string::QueryString;
+use crate::node::erased::DynNode;
 use crate::refusal::{self, Refusal};
-use crate::upload::BufferedBody;
-use crate::{changes, hrana, members, replicas, reply, route, rqlite};
+use crate::route;
 
-/// Marks a request as forwarded, so that it is not forwarded again. The value lists the sender's rights, and
-/// describes the caller.
-pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("x-ferrolite-forwarded");
-/// The user for whom a request is forwarded. Trusted only if the caller is a node.
-const USER: HeaderName = HeaderName::from_static("x-ferrolite-user");
-/// Marks a response to a request that had no effect and may be retried.
-pub(crate) const UNDONE: HeaderName = HeaderName::from_static("x-ferrolite-undone");
 /// Hop-by-hop headers, which are not forwarded.
 const HOP_BY_HOP: [HeaderName; 6] = [CONNECTION, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 /// How long a former leader may take to answer a request that it has already received.
 const FORMER_LEADER_GRACE: Duration = Duration::from_secs(1);
-
-/// The unverified user name in a forwarded request.
-pub(crate) fn user(headers: &HeaderMap) -> Option<&str> {
-    std::str::from_utf8(headers.get(USER)?.as_bytes()).ok()
-}
 
 /// Forwards requests over pooled connections.
 pub(crate) struct Forwarder {
     pub(crate) node: Arc<dyn DynNode>,
     pool: ConnectionPool,
     keepalives: Arc<Keepalives>,
-}
-
-/// Whether a request needs the leader.
-pub(crate) fn needs_leader(route: &str, method: &Method, parameters: &QueryString) -> bool {
-    match route {
-        "/db/query" => !parameters
-            .get("level")
-            .is_some_and(|level| level.eq_ignore_ascii_case("none")),
-        "/db/backup" => !parameters.has("noleader"),
-        "/db/changes" => changes::needs_leader(parameters.get("from")),
-        // Each node has its own queue.
-        "/db/execute" => !parameters.has("queue"),
-        "/db/request" | "/db/load" | "/boot" | "/remove" => true,
-        "/leader" => method == Method::POST,
-        "/v1/execute" | "/v1/batch" | "/v2/pipeline" | "/v3/pipeline" | "/v3/cursor" => true,
-        route => replicas::handles(route),
-    }
-}
-
-/// Whether a route reads or changes a database. Some of these requests do not [need the leader](needs_leader).
-pub(crate) fn uses_data(route: &str) -> bool {
-    matches!(
-        route,
-        "/db/query" | "/db/backup" | "/db/changes" | "/db/execute" | "/db/request"
-    )
-}
-
-/// Whether the request body may be larger than memory, so that it can be forwarded only once.
-pub(crate) fn is_streamed(route: &str) -> bool {
-    matches!(route, "/db/load" | "/boot")
-}
-
-/// Whether a request cannot have changed anything, so that it may be sent again when its response was lost.
-/// Only then does a forwarding node parse a request. One that does not fit into its memory counts as a write.
-pub(crate) fn only_reads(route: &str, body: &BufferedBody, account: &Account) -> bool {
-    match route {
-        // The leader refuses every write on these routes.
-        "/db/query" | "/db/backup" => true,
-        "/db/request" | "/db/execute" => rqlite::only_reads(body, account),
-        route => hrana::handles(route) && hrana::only_reads(route, &body.bytes, account),
-    }
 }
 
 impl Forwarder {

@@ -13,9 +13,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::tickets::take_horizon;
 use crate::body::Body;
-use crate::erased::{DynNode, boxed};
-use crate::heartbeat::{self, LastHeard, Receiver};
-use crate::members;
+use crate::forward::heartbeat::{self, LastHeard, Receiver};
+use crate::forward::members;
+use crate::node::erased::DynNode;
+use crate::task::boxed;
 
 /// Maximum number of idle connections.
 const MAX_IDLE: usize = 64;

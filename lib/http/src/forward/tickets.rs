@@ -2,7 +2,9 @@
 
 use ferrolite_wire::outcome::{Horizon, Ticket};
 use hyper::HeaderMap;
-use hyper::header::{HeaderName, HeaderValue};
+use hyper::header::HeaderName;
+
+use crate::headers::put;
 
 /// In the responses to another node.
 pub(crate) const HORIZON: HeaderName = HeaderName::from_static("x-ferrolite-horizon");
@@ -36,10 +38,6 @@ impl Ticketing {
             _ => {}
         }
     }
-}
-
-pub(crate) fn put(headers: &mut HeaderMap, name: HeaderName, value: impl ToString) {
-    headers.extend(HeaderValue::try_from(value.to_string()).map(|value| (name, value)));
 }
 
 pub(crate) fn ticket(headers: &HeaderMap, name: HeaderName) -> Option<Ticket> {

@@ -13,7 +13,7 @@ type Ended = [Option<bool>];
 
 impl Batch {
     /// Rejects conditions that do not refer to an earlier step.
-    pub(super) fn check(&self) -> Result<(), Refusal> {
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
         let is_valid = |(nth, condition): (usize, Option<&Condition>)| {
             condition.is_none_or(|condition| condition.is_about_steps_before(nth))
         };

@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 
 /// The state that a client loses when its stream expires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Loss {
+pub(crate) enum Loss {
     /// Nothing: the stream is equivalent to a new one.
     #[default]
     Nothing,
@@ -35,7 +35,7 @@ const LOSSES: [(Loss, char); 4] = [
 const SECRET_BYTES: usize = 16;
 
 /// Generates a baton that encodes `loss`.
-pub(super) fn new(loss: Loss) -> Result<String, Refusal> {
+pub(crate) fn new(loss: Loss) -> Result<String, Refusal> {
     let mut bytes = [0; SECRET_BYTES];
     getrandom::fill(&mut bytes)
         .map_err(|error| Refusal::unavailable(format!("cannot generate a baton: {error}")))?;
@@ -47,10 +47,10 @@ pub(super) fn new(loss: Loss) -> Result<String, Refusal> {
 }
 
 /// Replaces the first digit of a baton whose stream has settings.
-pub(super) const HAS_SETTINGS: &str = "F";
+pub(crate) const HAS_SETTINGS: &str = "F";
 
 /// Decodes the loss from a baton. Returns `None` if the baton is malformed.
-pub(super) fn loss(baton: &str) -> Option<Loss> {
+pub(crate) fn loss(baton: &str) -> Option<Loss> {
     let mut losses = LOSSES.iter();
     let (loss, letter) = losses.find(|(_, letter)| baton.ends_with(*letter))?;
     let secret = baton.strip_suffix(*letter)?.as_bytes();
@@ -63,7 +63,7 @@ fn is_one_of(first: &Token, sql: &str, words: &[&str]) -> bool {
 
 impl Loss {
     /// The state that the first statement in `sql` leaves in its stream, apart from a transaction.
-    pub(super) fn after(sql: &str) -> Self {
+    pub(crate) fn after(sql: &str) -> Self {
         const NOTHING: [&str; 6] = [
             "select", "values", "explain", "analyze", "reindex", "vacuum",
         ];
@@ -93,7 +93,7 @@ impl Loss {
     }
 
     /// Like [`after`](Self::after), for a statement that has not run yet and may open a transaction.
-    pub(super) fn predicted(sql: &str) -> Self {
+    pub(crate) fn predicted(sql: &str) -> Self {
         if classify(sql).transaction == TransactionEffect::Opens {
             return Self::Transaction;
         }
@@ -121,21 +121,21 @@ fn is_read_only_pragma(sql: &str) -> bool {
 }
 
 /// Whether the first statement is transaction control.
-pub(super) fn is_control(sql: &str) -> bool {
+pub(crate) fn is_control(sql: &str) -> bool {
     const WORDS: [&str; 6] = ["begin", "savepoint", "release", "commit", "end", "rollback"];
     let first = tokens(sql).next();
     first.is_some_and(|first| is_one_of(&first, sql, &WORDS))
 }
 
 /// Whether the first statement rolls back the whole transaction.
-pub(super) fn rolls_back(sql: &str) -> bool {
+pub(crate) fn rolls_back(sql: &str) -> bool {
     let first = tokens(sql).next();
     first.is_some_and(|first| first.is_keyword(sql, "rollback"))
         && classify(sql).transaction == TransactionEffect::Closes
 }
 
 /// Whether `sql` calls a function that reports on earlier writes.
-pub(super) fn reads_change_counters(sql: &str) -> bool {
+pub(crate) fn reads_change_counters(sql: &str) -> bool {
     const FUNCTIONS: [&str; 3] = ["last_insert_rowid", "changes", "total_changes"];
     let mut tokens = tokens(sql).peekable();
     while let Some(token) = tokens.next() {
@@ -150,7 +150,7 @@ pub(super) fn reads_change_counters(sql: &str) -> bool {
 }
 
 /// Rewrites libSQL's `BEGIN READONLY` at offset `at` to a plain `BEGIN`, preserving all offsets.
-pub(super) fn without_readonly(sql: &str, at: usize) -> Option<String> {
+pub(crate) fn without_readonly(sql: &str, at: usize) -> Option<String> {
     let rest = sql.get(at..)?;
     let mut tokens = tokens(rest);
     tokens

@@ -9,7 +9,7 @@ use ferrolite_sql_text::transaction::Concurrency;
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request};
 
-use super::socket::is_handshake;
+use super::handshake::is_handshake;
 use crate::refusal::Refusal;
 
 pub(super) const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-concurrent");

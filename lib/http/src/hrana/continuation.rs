@@ -15,12 +15,13 @@ use super::error::{JSON, StreamError};
 use super::model::Request;
 use super::parse;
 use crate::body::Body;
-use crate::forward::FORWARDED;
+use crate::body::reply::reply;
+use crate::body::upload::Upload;
+use crate::headers::FORWARDED;
 use crate::json::{self, Reader};
 use crate::memory::Footprint;
 use crate::refusal::Refusal;
-use crate::reply::reply;
-use crate::upload::Upload;
+use crate::route;
 
 /// Clients send the baton first, within this many bytes.
 const START_BYTES: usize = 64;
@@ -37,7 +38,7 @@ impl Continuation {
     pub(crate) fn new(route: &str, headers: &HeaderMap) -> Self {
         let is_cursor = route == "/v3/cursor";
         let applies =
-            (is_cursor || super::ends_with_baton(route)) && !headers.contains_key(FORWARDED);
+            (is_cursor || route::ends_with_baton(route)) && !headers.contains_key(FORWARDED);
         Self {
             body: applies.then(Bytes::new),
             is_cursor,

@@ -7,26 +7,26 @@ use hyper::{Response, StatusCode};
 use serde::Deserialize;
 
 use crate::body::Body;
+use crate::body::reply::reply;
 use crate::execution::named_parameters::Mismatch;
+use crate::failure::Failure;
 use crate::json;
-use crate::node::Failure;
 use crate::refusal::Refusal;
-use crate::reply::reply;
 
 /// The content type of responses. Clients parse an error message only if the type matches exactly.
-pub(super) const JSON: &str = "application/json";
+pub(crate) const JSON: &str = "application/json";
 
 /// The error result of one request in a stream. The stream remains usable.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub(super) struct StreamError {
-    pub(super) message: String,
+pub(crate) struct StreamError {
+    pub(crate) message: String,
     #[serde(default)]
-    pub(super) code: Cow<'static, str>,
+    pub(crate) code: Cow<'static, str>,
 }
 
 /// The ways in which a request in a stream can fail.
 #[derive(Debug)]
-pub(super) enum RequestError {
+pub(crate) enum RequestError {
     /// Only this request failed.
     Statement(StreamError),
     /// The stream ends, for example after a protocol violation.
@@ -34,7 +34,7 @@ pub(super) enum RequestError {
 }
 
 impl StreamError {
-    pub(super) fn new(code: &'static str, message: impl Into<String>) -> Self {
+    pub(crate) fn new(code: &'static str, message: impl Into<String>) -> Self {
         Self {
             message: message.into(),
             code: code.into(),
@@ -42,7 +42,7 @@ impl StreamError {
     }
 
     /// Parses the body of an error response.
-    pub(super) fn of_response(status: StatusCode, body: &[u8]) -> Option<Self> {
+    pub(crate) fn of_response(status: StatusCode, body: &[u8]) -> Option<Self> {
         Some(match serde_json::from_slice::<Self>(body).ok()? {
             error if error.code.is_empty() => Refusal::new(status, error.message).into(),
             error => error,
@@ -51,7 +51,7 @@ impl StreamError {
 
     /// Adapts the error of a statement to its script, of which a part has taken effect as `note` describes. No code
     /// or text may invite the client to send the script again.
-    pub(super) fn after_part(self, note: &str) -> Self {
+    pub(crate) fn after_part(self, note: &str) -> Self {
         match &*self.code {
             "LEADER_CHANGED" => {
                 let cause = match self.message.starts_with(ENGINE_RESTARTED) {
@@ -71,7 +71,7 @@ impl StreamError {
         }
     }
 
-    pub(super) fn write(&self, out: &mut String) {
+    pub(crate) fn write(&self, out: &mut String) {
         out.push_str(r#"{"message":"#);
         json::text(out, &self.message);
         out.push_str(r#","code":"#);

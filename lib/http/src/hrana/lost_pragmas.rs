@@ -20,13 +20,11 @@ use hyper::header::{AUTHORIZATION, HeaderName};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::erased::AnySession;
-use crate::forward::tickets::put;
-use crate::permit::Permit;
-use crate::rqlite::{is_write, sets_foreign_keys};
+use crate::access::permit::Permit;
+use crate::execution::sql::{is_write, sets_foreign_keys};
+use crate::headers::{CONNECTION_ID, put};
+use crate::node::erased::AnySession;
 
-/// A random number for the client's connection. The node that has the connection adds it to each request.
-pub(crate) const CONNECTION_ID: HeaderName = HeaderName::from_static("x-ferrolite-connection");
 /// The sender's [`LostPragma`], between nodes.
 const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-lost-pragma");
 const MAX_SENDERS: usize = 16_384;

@@ -2,20 +2,20 @@
 //!
 //! [`model`] defines the request types, and [`parse`] reads them. A [`stream`] is a session that can span several requests. Between requests it
 //! is kept in the [`stream_table`] under a [`baton`]. Responses are streamed. The baton for the next request comes
-//! last, after the stream has been stored. [`socket`] adds the WebSocket variant.
+//! last, after the stream has been stored. The [WebSocket variant](crate::websocket) is a client of this one.
 
 mod batch;
-mod baton;
+pub(crate) mod baton;
 pub(crate) mod concurrency;
 mod continuation;
-mod error;
+pub(crate) mod error;
+pub(crate) mod handshake;
 mod lost_pragmas;
-mod model;
-mod parse;
+pub(crate) mod model;
+pub(crate) mod parse;
 mod result;
-mod retraction;
+pub(crate) mod retraction;
 mod retry;
-pub(crate) mod socket;
 mod stream;
 mod stream_table;
 mod validation;
@@ -27,7 +27,7 @@ use hyper::{Method, Response, StatusCode};
 
 pub(crate) use self::continuation::Continuation;
 pub(crate) use self::error::refused;
-pub(crate) use self::lost_pragmas::{CONNECTION_ID, LostPragmas};
+pub(crate) use self::lost_pragmas::LostPragmas;
 pub(crate) use self::retry::only_reads;
 pub(crate) use self::stream_table::StreamTable;
 
@@ -37,25 +37,16 @@ use self::lost_pragmas::ForeignKeys;
 use self::model::{Request, Text};
 use self::stream::Stream;
 use self::stream_table::Found;
+use crate::body::budget::Reservation;
+use crate::body::reply::reply;
 use crate::body::{self, Body};
-use crate::body_budget::Reservation;
 use crate::execution::retry_guard::RetryGuard;
+use crate::execution::sql::is_begin;
 use crate::json::{self, Reader};
 use crate::memory::Footprint;
 use crate::node::ReadConsistency;
 use crate::refusal::Refusal;
-use crate::reply::reply;
 use crate::service::{Call, Service};
-
-/// Whether a route belongs to this protocol.
-pub(crate) fn handles(route: &str) -> bool {
-    matches!(route.as_bytes(), [b'/', b'v', b'0'..=b'9', ..])
-}
-
-/// Whether the response to a request for `path` is useless without its end.
-pub(crate) fn ends_with_baton(path: &str) -> bool {
-    path.ends_with("/pipeline")
-}
 
 /// Handles a Hrana request.
 pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
@@ -125,9 +116,7 @@ async fn resume(
         // Lost settings are reported once. A retry with the same baton gets a new stream.
         Loss::Settings => baton.is_some_and(|baton| service.streams.mark_notified(baton)),
         // Statements meant for the lost transaction must not run outside it. Only a rollback or the next BEGIN is accepted.
-        Loss::Transaction => {
-            first.is_some_and(|it| baton::rolls_back(it) || crate::rqlite::is_begin(it))
-        }
+        Loss::Transaction => first.is_some_and(|it| baton::rolls_back(it) || is_begin(it)),
     };
     if !is_known {
         let message = "The stream has expired due to inactivity, a leader change, a failure of the SQL engine or a permission change; its transaction and settings are lost";

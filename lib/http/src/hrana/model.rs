@@ -15,7 +15,7 @@ use crate::execution::named_parameters::Arguments;
 use crate::refusal::Refusal;
 
 /// Base64 that is decoded with or without padding, and encoded without.
-pub(super) static BASE64: GeneralPurpose = GeneralPurpose::new(
+pub(crate) static BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new()
         .with_encode_padding(false)
@@ -25,13 +25,13 @@ pub(super) static BASE64: GeneralPurpose = GeneralPurpose::new(
 /// The body of `/v2/pipeline` and `/v3/pipeline`.
 #[derive(Debug)]
 pub(crate) struct Pipeline {
-    pub(super) baton: Option<String>,
-    pub(super) requests: Vec<Request>,
+    pub(crate) baton: Option<String>,
+    pub(crate) requests: Vec<Request>,
 }
 
 impl Pipeline {
     /// The statement that runs first, if the pipeline begins with one.
-    pub(super) fn first(&self) -> Option<&Text> {
+    pub(crate) fn first(&self) -> Option<&Text> {
         match self.requests.first()? {
             Request::Execute { stmt } => Some(&stmt.text),
             Request::Sequence(text) => Some(text),
@@ -44,8 +44,8 @@ impl Pipeline {
 /// The body of `/v3/cursor` and `/v1/batch`.
 #[derive(Debug)]
 pub(crate) struct Cursor {
-    pub(super) baton: Option<String>,
-    pub(super) batch: Batch,
+    pub(crate) baton: Option<String>,
+    pub(crate) batch: Batch,
 }
 
 /// One of the requests of a pipeline.
@@ -64,7 +64,7 @@ pub(crate) enum Request {
 
 impl Request {
     /// The statements that the request may run, except for stored SQL.
-    pub(super) fn statements(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn statements(&self) -> impl Iterator<Item = &str> {
         let (sql, steps): (_, &[Step]) = match self {
             Self::Execute { stmt } => (stmt.text.sql.as_deref(), &[]),
             Self::Sequence(text) => (text.sql.as_deref(), &[]),
@@ -80,7 +80,7 @@ impl Request {
 
 /// An SQL string, which steps and sessions share instead of copying it.
 #[derive(Debug, Clone)]
-pub(crate) struct Sql(pub(super) Arc<str>);
+pub(crate) struct Sql(pub(crate) Arc<str>);
 
 impl Deref for Sql {
     type Target = str;
@@ -100,14 +100,14 @@ impl Serialize for Sql {
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Text {
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) sql: Option<Sql>,
+    pub(crate) sql: Option<Sql>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) sql_id: Option<i64>,
+    pub(crate) sql_id: Option<i64>,
 }
 
 impl Text {
     /// Returns the SQL, converted by `own`, or what is `stored` under the ID.
-    pub(super) fn resolve<T>(
+    pub(crate) fn resolve<T>(
         &self,
         own: impl FnOnce(&Sql) -> T,
         stored: impl FnOnce(i64) -> Option<T>,
@@ -126,11 +126,11 @@ impl Text {
 #[derive(Debug, Serialize)]
 pub(crate) struct Stmt {
     #[serde(flatten)]
-    pub(super) text: Text,
+    pub(crate) text: Text,
     #[serde(flatten, serialize_with = "write_arguments")]
-    pub(super) arguments: Arguments,
+    pub(crate) arguments: Arguments,
     #[serde(skip_serializing_if = "Clone::clone")]
-    pub(super) want_rows: bool,
+    pub(crate) want_rows: bool,
 }
 
 fn write_arguments<S: Serializer>(arguments: &Arguments, serializer: S) -> Result<S::Ok, S::Error> {
@@ -199,16 +199,16 @@ impl Serialize for Arg<'_> {
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Batch {
-    pub(super) steps: Vec<Step>,
+    pub(crate) steps: Vec<Step>,
 }
 
 impl Batch {
     /// See [`Pipeline::first`].
-    pub(super) fn first(&self) -> Option<&Text> {
+    pub(crate) fn first(&self) -> Option<&Text> {
         self.texts().next()
     }
 
-    pub(super) fn texts(&self) -> impl Iterator<Item = &Text> {
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &Text> {
         self.steps.iter().map(|step| &step.stmt.text)
     }
 }
@@ -216,8 +216,8 @@ impl Batch {
 #[derive(Debug, Serialize)]
 pub(crate) struct Step {
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) condition: Option<Box<Condition>>,
-    pub(super) stmt: Stmt,
+    pub(crate) condition: Option<Box<Condition>>,
+    pub(crate) stmt: Stmt,
 }
 
 /// The condition under which a step runs.

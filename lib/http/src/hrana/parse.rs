@@ -12,7 +12,7 @@ use crate::json::{self, Error, Reader, Token};
 use crate::memory::OVERHEAD_BYTES;
 
 /// Reads an object of which only one field matters.
-pub(super) fn only<'a, T>(
+pub(crate) fn only<'a, T>(
     reader: &mut Reader<'a>,
     name: &'static str,
     mut read: impl FnMut(&mut Reader<'a>) -> Result<T, Error>,
@@ -40,7 +40,7 @@ fn with_baton<'a, T>(
     Ok((baton, found.ok_or(Error::Missing(name))?))
 }
 
-pub(super) fn pipeline(reader: &mut Reader<'_>) -> Result<Pipeline, Error> {
+pub(crate) fn pipeline(reader: &mut Reader<'_>) -> Result<Pipeline, Error> {
     let (baton, requests) = with_baton(reader, "requests", |reader| {
         reader.list(|reader| {
             let kind = reader.find("type", Reader::name)?;
@@ -50,18 +50,18 @@ pub(super) fn pipeline(reader: &mut Reader<'_>) -> Result<Pipeline, Error> {
     Ok(Pipeline { baton, requests })
 }
 
-pub(super) fn cursor(reader: &mut Reader<'_>) -> Result<Cursor, Error> {
+pub(crate) fn cursor(reader: &mut Reader<'_>) -> Result<Cursor, Error> {
     let (baton, batch) = with_baton(reader, "batch", batch)?;
     Ok(Cursor { baton, batch })
 }
 
 /// Reads the body of `/v1/execute`.
-pub(super) fn single(reader: &mut Reader<'_>) -> Result<Stmt, Error> {
+pub(crate) fn single(reader: &mut Reader<'_>) -> Result<Stmt, Error> {
     only(reader, "stmt", |reader| stmt(reader, None))
 }
 
 /// Reads a request of the type `kind`.
-pub(super) fn request(reader: &mut Reader<'_>, kind: &str) -> Result<Request, Error> {
+pub(crate) fn request(reader: &mut Reader<'_>, kind: &str) -> Result<Request, Error> {
     Ok(match kind {
         "execute" => Request::Execute {
             stmt: single(reader)?,
@@ -178,7 +178,7 @@ fn value(reader: &mut Reader<'_>) -> Result<Value, Error> {
     }
 }
 
-pub(super) fn batch(reader: &mut Reader<'_>) -> Result<Batch, Error> {
+pub(crate) fn batch(reader: &mut Reader<'_>) -> Result<Batch, Error> {
     let mut previous = None;
     let steps = only(reader, "steps", |reader| {
         reader.list(|reader| {

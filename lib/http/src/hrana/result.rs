@@ -6,8 +6,9 @@ use ferrolite_wire::{ErrorCode, Value, ValueRef};
 
 use super::model::BASE64;
 use crate::body::Output;
+use crate::failure::Failure;
 use crate::json::{self, Long};
-use crate::node::{Column, ExecSummary, Failure, ResultHeader, Rows};
+use crate::node::{Column, ExecSummary, ResultHeader, Rows};
 
 /// Writes a value with its type.
 fn value(out: &mut String, value: &Value) {

@@ -20,16 +20,17 @@ use super::{batch, concurrency, retraction};
 use crate::access::AccessLevel;
 use crate::body::Output;
 use crate::execution::cursor::StatementCursor;
-use crate::execution::discard_rows::DiscardRows;
 use crate::execution::named_parameters::Arguments;
 use crate::execution::read_only::Effect;
 use crate::execution::retry_guard::RetryGuard;
 use crate::execution::script_progress::{Observer, ScriptProgress};
+use crate::execution::sql::is_write;
+use crate::failure::Failure;
 use crate::json;
 use crate::memory::Footprint;
-use crate::node::{ExecSummary, Failure, Rows, Statement};
+use crate::node::discard_rows::DiscardRows;
+use crate::node::{ExecSummary, Rows, Statement};
 use crate::refusal::Refusal;
-use crate::rqlite;
 
 /// See the [module](self).
 pub(crate) struct Stream {
@@ -159,7 +160,7 @@ impl Stream {
     /// Whether a statement changes rows or the schema, or commits.
     pub(super) fn is_write(&self, stmt: &Stmt) -> bool {
         let sql = self.sql(&stmt.text);
-        sql.is_ok_and(|sql| rqlite::is_write(&sql) || Effect::of_first(&sql) == Effect::Commits)
+        sql.is_ok_and(|sql| is_write(&sql) || Effect::of_first(&sql) == Effect::Commits)
     }
 
     /// Runs a single statement. SQL with a second statement is rejected.

@@ -4,7 +4,7 @@
 //! that is not resumed in time is closed, which rolls back its transaction and releases the write lock. Streams without
 //! a transaction block no other client and have a longer timeout.
 //!
-//! A transaction also ends when its baton cannot be [delivered](crate::delivery), or the node that forwarded it is lost.
+//! A transaction also ends when its baton cannot be [delivered](crate::forward::delivery), or the node that forwarded it is lost.
 //! An HTTP client can continue through another node, so its transaction then lasts until it blocks another writer.
 //!
 //! A stream belongs to the user who opened it. It is closed when that user loses a right that it depends on.
@@ -21,10 +21,10 @@ use tokio::task::AbortHandle;
 use super::baton::{self, Loss};
 use super::stream::Stream;
 use crate::access::Rights;
-use crate::delivery::Delivery;
-use crate::erased::boxed;
-use crate::permit::Permit;
+use crate::access::permit::Permit;
+use crate::forward::delivery::Delivery;
 use crate::refusal::Refusal;
+use crate::task::boxed;
 
 /// Idle timeout of a stream that has settings but no transaction.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);

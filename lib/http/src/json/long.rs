@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::GeneralPurpose;
 
 use crate::body::Output;
-use crate::node::Failure;
+use crate::failure::Failure;
 
 /// A multiple of 3, so that only the last piece of Base64 is padded.
 const PIECE_BYTES: usize = 6 << 10;

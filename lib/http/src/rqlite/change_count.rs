@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use ferrolite_sql_text::{classify, statements};
 use parking_lot::Mutex;
 
+use crate::access::permit::Permit;
 use crate::node::ExecSummary;
-use crate::permit::Permit;
 
 /// Maximum number of remembered counts. The oldest is forgotten first.
 const CAPACITY: usize = 256;

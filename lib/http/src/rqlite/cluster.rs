@@ -8,12 +8,11 @@ use serde_json::{Map, Value, json};
 
 use super::{API_VERSION, DEFAULT_TIMEOUT, timestamps};
 use crate::access::Rights;
-use crate::body::Body;
-use crate::members::{self, Member};
+use crate::body::{Body, reply};
+use crate::forward::members::{self, Member};
 use crate::node::{Leader, Role, Status};
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
-use crate::reply;
 use crate::service::{Call, Service};
 
 /// Default timeout for probing a member. Clients request the member list before they connect.

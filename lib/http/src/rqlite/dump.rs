@@ -6,10 +6,11 @@ use ferrolite_wire::{ErrorCode, Value};
 
 use crate::access::AccessLevel;
 use crate::body::Output;
-use crate::erased::AnySession;
 use crate::execution::control;
+use crate::failure::Failure;
 use crate::memory::Footprint;
-use crate::node::{Failure, ResultHeader, Rows, Statement};
+use crate::node::erased::AnySession;
+use crate::node::{ResultHeader, Rows, Statement};
 
 /// How many times its size a row takes while it is converted to SQL, counting the spare capacity of buffers.
 const COPIES: usize = 6;

@@ -4,12 +4,12 @@ use ferrolite_memory::Account;
 use hyper::{Response, StatusCode};
 
 use super::request::Statements;
+use crate::body::reply::{self, reply};
+use crate::body::upload::BufferedBody;
 use crate::body::{self, Body, Output};
+use crate::failure::Failure;
 use crate::json;
-use crate::node::Failure;
 use crate::refusal::Refusal;
-use crate::reply::{self, reply};
-use crate::upload::BufferedBody;
 
 /// The results that have been written, and which of them are final.
 #[derive(Debug, Clone, Copy)]

@@ -17,12 +17,13 @@ use super::foreign_keys::ForeignKeys;
 use super::result::{Form, Kind, ResultWriter};
 use super::script::Script;
 use crate::access;
+use crate::body::reply::{self, reply};
 use crate::body::{self, Body, Output};
+use crate::failure::Failure;
 use crate::memory::Footprint;
-use crate::node::{Chunks, Failure, ReadConsistency};
+use crate::node::{Chunks, ReadConsistency};
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
-use crate::reply::{self, reply};
 use crate::route::{self, Target};
 use crate::service::{Call, Service};
 

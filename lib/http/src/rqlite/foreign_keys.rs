@@ -14,8 +14,7 @@ use parking_lot::Mutex;
 
 use super::request::Statements;
 use super::state::{State, Wrapping};
-use crate::forward::FORWARDED;
-use crate::hrana::CONNECTION_ID;
+use crate::headers::{CONNECTION_ID, FORWARDED};
 use crate::route::Target;
 
 const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-foreign-keys");

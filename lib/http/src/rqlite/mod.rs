@@ -7,6 +7,7 @@
 mod change_count;
 mod cluster;
 mod decoder;
+mod disallowed;
 mod dump;
 mod failure;
 mod files;
@@ -16,7 +17,6 @@ mod request;
 mod result;
 mod run;
 mod script;
-mod sql;
 mod state;
 mod timestamps;
 mod values;
@@ -32,8 +32,6 @@ pub(crate) use self::change_count::ChangeCounts;
 pub(crate) use self::failure::unknown_outcome;
 pub(crate) use self::files::rewrite_dump;
 pub(crate) use self::queue::Queue;
-pub(crate) use self::sql::{is_begin, is_write, pragma};
-pub(crate) use self::state::sets_foreign_keys;
 
 use self::change_count::ChangeCount;
 use self::foreign_keys::ForeignKeys;
@@ -41,20 +39,19 @@ use self::request::Statements;
 use self::result::{Form, Kind};
 use self::run::RequestOptions;
 use crate::access::AccessLevel;
+use crate::body::reply::{self, reply};
+use crate::body::upload::BufferedBody;
 use crate::body::{self, Body};
 use crate::execution::retry_guard::RetryGuard;
 use crate::json::{self, Long};
 use crate::node::ReadConsistency;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
-use crate::reply::{self, reply};
 use crate::service::{Call, Service};
-use crate::upload::BufferedBody;
 
 /// The rqlite version whose API is implemented.
 pub(crate) const API_VERSION: &str = "v10.2.7";
 pub(crate) const VERSION: HeaderName = HeaderName::from_static("x-rqlite-version");
-pub(crate) const SERVED_BY: HeaderName = HeaderName::from_static("x-rqlite-served-by");
 
 /// Default for the `timeout` parameter.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

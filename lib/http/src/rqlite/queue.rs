@@ -22,21 +22,23 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::outcome::{Failed, Outcome};
+use super::disallowed::{DISALLOWED_PRAGMA, is_disallowed};
 use super::foreign_keys::{self, ForeignKeys};
 use super::request::{self, SqlRequest, Statements};
 use super::run::Queued;
 use super::state::{State, Wrapping};
-use super::{DEFAULT_TIMEOUT, failure, read_statements, sql};
+use super::{DEFAULT_TIMEOUT, failure, read_statements};
 use crate::access::Rights;
+use crate::access::permit::Permit;
+use crate::body::reply::{self, reply};
 use crate::body::{self, Body, CHUNK_BYTES};
-use crate::erased::boxed;
-use crate::forward::FORWARDED;
+use crate::execution::sql;
+use crate::headers::FORWARDED;
 use crate::memory::Footprint;
 use crate::node::{Chunks, Leader};
-use crate::permit::Permit;
 use crate::refusal::Refusal;
-use crate::reply::{self, reply};
 use crate::service::{Call, QueuedRequest, Resolved, Service};
+use crate::task::boxed;
 
 /// A batch is closed once it has this many statements.
 const BATCH_STATEMENTS: usize = 128;
@@ -216,8 +218,8 @@ pub(super) async fn enqueue(service: &Service, mut call: Call) -> Result<Respons
         Err(refusal) if wait && refusal.message == request::NO_STATEMENTS => Statements::default(),
         statements => statements?,
     };
-    if statements.distinct_sql().any(sql::is_disallowed) {
-        return Err(Refusal::bad_request(sql::DISALLOWED_PRAGMA));
+    if statements.distinct_sql().any(is_disallowed) {
+        return Err(Refusal::bad_request(DISALLOWED_PRAGMA));
     }
     if origin.transaction {
         remove_own_transaction(&mut statements);

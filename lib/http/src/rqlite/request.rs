@@ -12,13 +12,13 @@ use ferrolite_sql_text::literal::decode_hex;
 use ferrolite_wire::Value;
 
 use super::state;
-use crate::body_budget::Reservation;
+use crate::body::budget::Reservation;
+use crate::body::upload::BufferedBody;
 use crate::execution::named_parameters::Arguments;
 use crate::execution::working_memory;
 use crate::json::{self, Error, Quoted, Reader, Token};
 use crate::memory::{Footprint, OVERHEAD_BYTES};
 use crate::refusal::Refusal;
-use crate::upload::BufferedBody;
 
 pub(super) const NO_STATEMENTS: &str = "no statements";
 const NO_BYTE: &str = "unsupported type: an array must contain only integers from 0 to 255";
@@ -290,7 +290,7 @@ fn blob(text: &str, memory: &mut Footprint) -> Result<Option<Value>, Refusal> {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
     use super::*;
-    use crate::body_budget::BodyBudget;
+    use crate::body::budget::BodyBudget;
     use crate::limits::Limits;
 
     fn parse(body: &str) -> Result<Statements, Refusal> {

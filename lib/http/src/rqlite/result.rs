@@ -8,8 +8,9 @@ use ferrolite_wire::Value;
 use super::failure::error_field;
 use super::values::{ValueFormat, type_of};
 use crate::body::Output;
+use crate::failure::Failure;
 use crate::json::{self, field};
-use crate::node::{ExecSummary, Failure, ResultHeader, Rows};
+use crate::node::{ExecSummary, ResultHeader, Rows};
 
 /// The endpoint, which determines the statements that are allowed and those that return rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

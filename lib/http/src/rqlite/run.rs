@@ -15,11 +15,11 @@ use ferrolite_wire::{ENGINE_RESTARTED, ErrorCode};
 use hyper::StatusCode;
 
 use super::change_count::ChangeCount;
+use super::disallowed::{DISALLOWED_PRAGMA, is_disallowed};
 use super::failure::{self, Progress};
 use super::foreign_keys::{self, ForeignKeys, Setting};
 use super::request::{SqlRequest, Statements};
 use super::result::{Form, Kind, ResultWriter};
-use super::sql;
 use super::state::{self, State, Wrapping};
 use crate::access::AccessLevel;
 use crate::body::Output;
@@ -27,8 +27,10 @@ use crate::execution::cursor::StatementCursor;
 use crate::execution::read_only::Effect;
 use crate::execution::retry_guard::RetryGuard;
 use crate::execution::script_progress::{Observer, ScriptProgress};
+use crate::execution::sql;
+use crate::failure::Failure;
 use crate::json;
-use crate::node::{ExecSummary, Failure, Rows, Statement};
+use crate::node::{ExecSummary, Rows, Statement};
 use crate::refusal::Refusal;
 
 const TRANSACTION_ENDED: &str = "a statement ended the request's transaction";
@@ -187,8 +189,8 @@ impl Run<'_> {
     /// Runs the statements. An error fails the whole request.
     async fn perform(&mut self) -> Result<(), Failure> {
         let (statements, options) = (self.statements, self.options);
-        if statements.distinct_sql().any(sql::is_disallowed) {
-            return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
+        if statements.distinct_sql().any(is_disallowed) {
+            return Err(Failure::new(ErrorCode::ERROR, DISALLOWED_PRAGMA));
         }
         let writes = options.extent > AccessLevel::Reads && may_write(statements);
         if writes {

@@ -11,20 +11,21 @@ use ferrolite_wire::ErrorCode;
 use hyper::StatusCode;
 
 use super::decoder::Decoder;
+use super::disallowed::{DISALLOWED_PRAGMA, is_disallowed};
 use super::foreign_keys::{ForeignKeys, Setting};
-use super::sql;
 use super::state::{self, State};
 use crate::access::AccessLevel;
-use crate::body_budget::Reservation;
-use crate::erased::AnySession;
-use crate::execution::control;
-use crate::execution::discard_rows::DiscardRows;
+use crate::body::budget::Reservation;
+use crate::body::upload::Upload;
 use crate::execution::named_parameters::Arguments;
 use crate::execution::script_progress::{Observer, ScriptProgress};
+use crate::execution::{control, sql};
+use crate::failure::Failure;
 use crate::memory::{Footprint, OUT_OF_MEMORY};
-use crate::node::{ExecSummary, Failure, Statement};
+use crate::node::discard_rows::DiscardRows;
+use crate::node::erased::AnySession;
+use crate::node::{ExecSummary, Statement};
 use crate::refusal::Refusal;
-use crate::upload::Upload;
 
 /// The savepoint that stands in for a transaction of the script.
 const SAVEPOINT: &str = "ferrolite_script_transaction";
@@ -198,12 +199,12 @@ impl Script {
     }
 
     async fn step(&mut self, text: &str) -> Result<(), Failure> {
-        if sql::is_disallowed(text) {
-            return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
+        if is_disallowed(text) {
+            return Err(Failure::new(ErrorCode::ERROR, DISALLOWED_PRAGMA));
         }
         if self.transaction == Transaction::Undecided {
             let is_first = self.preamble.is_empty();
-            let foreign_keys = state::sets_foreign_keys(text);
+            let foreign_keys = sql::sets_foreign_keys(text);
             if sql::is_pragma(text)
                 && (is_first || foreign_keys == Some(false) && !self.has_set_foreign_keys)
             {

@@ -17,10 +17,9 @@ use ferrolite_wire::ErrorCode;
 
 use super::foreign_keys::{self, ForeignKeys};
 use super::request::Statements;
-use super::sql::{self, unquoted};
-use crate::node::Failure;
+use crate::execution::sql::{self, FOREIGN_KEYS, is_on, unquoted};
+use crate::failure::Failure;
 
-const FOREIGN_KEYS: &str = "foreign_keys";
 const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
 
 /// An upper bound of what the statements of `sql` add to a [`State`]: the names of savepoints and temporary objects.
@@ -315,12 +314,6 @@ pub(super) fn left_open() -> Failure {
     refused("the transaction was still open at the end of the request and has been rolled back")
 }
 
-/// The value to which a statement sets `PRAGMA foreign_keys`, if it does.
-pub(crate) fn sets_foreign_keys(sql: &str) -> Option<bool> {
-    let (_, value) = sql::pragma(sql).filter(|(name, _)| name == FOREIGN_KEYS)?;
-    value.as_deref().map(is_on)
-}
-
 fn ignored_in_transaction() -> Failure {
     refused(
         "PRAGMA foreign_keys has no effect inside a transaction: make it the first statement of the request",
@@ -336,13 +329,6 @@ fn last_name(sql: &str) -> String {
     let names = tokens(sql).filter(|token| token.kind != TokenKind::Semicolon);
     let last = names.last();
     last.map_or_else(String::new, |name| unquoted(name.text(sql)))
-}
-
-/// Interprets a PRAGMA value as a flag, as SQLite does.
-fn is_on(value: &str) -> bool {
-    let digits = value.split(|c: char| !c.is_ascii_digit()).next();
-    let number = digits.and_then(|digits| digits.parse::<i64>().ok());
-    number.is_some_and(|number| number & 0xff != 0) || matches!(value, "on" | "yes" | "true")
 }
 
 #[cfg(test)]

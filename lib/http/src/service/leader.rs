@@ -11,16 +11,17 @@ use hyper::{Method, Request, Response, StatusCode};
 use tokio::time::Instant;
 
 use super::outcomes::{self, Resolved};
-use super::{AuthorizedRequest, Service};
+use super::{AuthorizedRequest, Service, routing};
+use crate::access::permit::Permit;
 use crate::body::Body;
+use crate::body::upload::{BufferedBody, Upload};
 use crate::execution::retry_guard::RESENT;
 use crate::forward::tickets::{RESOLVE, TICKET, Ticketing};
-use crate::forward::{self, FORWARDED, Losses, UNDONE};
-use crate::hrana;
+use crate::forward::{self, Losses};
+use crate::headers::{FORWARDED, UNDONE};
 use crate::node::Leader;
-use crate::permit::Permit;
 use crate::refusal::Refusal;
-use crate::upload::{BufferedBody, Upload};
+use crate::route;
 
 /// Delay before a request is retried on a node that was not the leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -114,7 +115,7 @@ impl Service {
             let mut answer = answer.map_err(|refusal| {
                 let only_reads = || {
                     matches!(head.method, Method::GET | Method::HEAD)
-                        || forward::only_reads(authorized.route, &body, &self.memory)
+                        || routing::only_reads(authorized.route, &body, &self.memory)
                 };
                 if refusal.is_lost() && only_reads() {
                     head.headers.insert(RESENT, HeaderValue::from_static("1"));
@@ -166,7 +167,7 @@ impl Service {
     ) -> Result<Response<Body>, Refusal> {
         let pragmas = &self.lost_pragmas;
         let is_between_nodes = leader.is_some() || head.headers.contains_key(FORWARDED);
-        let client = (is_between_nodes && hrana::handles(authorized.route))
+        let client = (is_between_nodes && route::is_hrana(authorized.route))
             .then(|| pragmas.sender(authorized.database, authorized.permit, &head.headers));
         let Some(leader) = leader else {
             ticketing.apply(self.node.horizon(), &mut head.headers);

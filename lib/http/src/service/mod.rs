@@ -4,6 +4,7 @@ mod leader;
 mod outcomes;
 mod queued;
 mod relay;
+mod routing;
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -20,35 +21,48 @@ use tokio::time::Instant;
 pub(crate) use self::outcomes::Resolved;
 pub(crate) use self::queued::QueuedRequest;
 pub(crate) use self::relay::Client;
-use crate::access::{Credentials, Forwarded, Rights, described_caller};
+use crate::access::permit::Permit;
+use crate::access::{self, Credentials, Forwarded, Rights, described_caller};
 use crate::body::Body;
-use crate::body_budget::BodyBudget;
-use crate::changes::event_source;
+use crate::body::budget::BodyBudget;
+use crate::body::reply::{self, reply};
+use crate::body::upload::{BufferedBody, Upload};
 use crate::changes::relay::{RelayedFeeds, is_endless};
+use crate::changes::{self, event_source};
 use crate::compatibility::Compatibility;
-use crate::cross_origin::Browsers;
-use crate::cross_origin::OriginGuard;
-use crate::delivery::{Delivery, Forwarders};
-use crate::erased::{Caller, DynNode};
+use crate::cross_origin::{Browsers, OriginGuard};
 use crate::execution::retry_guard::Attempt;
+use crate::forward::delivery::{Delivery, Forwarders};
 use crate::forward::keepalive::KEEPALIVE;
-use crate::forward::tickets::{self, HORIZON};
-use crate::forward::{self, FORWARDED, Forwarder, UNDONE};
-use crate::hrana::Continuation;
+use crate::forward::tickets::HORIZON;
+use crate::forward::{Forwarder, heartbeat};
+use crate::headers::{FORWARDED, SERVED_BY, UNDONE, put};
+use crate::health;
+use crate::hrana::{self, Continuation};
+use crate::limits::Limits;
 use crate::memory::SMALL_BYTES;
 use crate::metrics::Requests;
-use crate::permit::Permit;
+use crate::node::erased::{Caller, DynNode};
+use crate::proxy;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
-use crate::reply::{self, reply};
-use crate::route::{Target, WEBSOCKET};
+use crate::replicas;
+use crate::route::{self, Target, WEBSOCKET};
+use crate::rqlite;
 use crate::rqlite::foreign_keys::ConnectionSettings;
-use crate::server::Options;
-use crate::upload::{BufferedBody, Upload};
-use crate::{access, changes, health, heartbeat, hrana, proxy, replicas, rqlite, status_page};
+use crate::status_page;
 
 /// Default timeout for waiting for a leader.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Server configuration.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// Resource limits for clients.
+    pub limits: Limits,
+    /// An origin whose pages may use the node from a browser, or `*` for any. The node's own origin is always allowed.
+    pub allowed_origin: Option<HeaderValue>,
+}
 
 /// State shared by all requests.
 pub(crate) struct Service {
@@ -182,7 +196,7 @@ impl Service {
     ) -> Result<Response<Body>, Infallible> {
         let has_valid_option = hrana::concurrency::take_from_path(&mut request);
         let uri = request.uri().clone();
-        let mut target = if hrana::socket::is_handshake(request.headers()) {
+        let mut target = if hrana::handshake::is_handshake(request.headers()) {
             Target::of_websocket(uri.path())
         } else {
             Target::new(uri.path())
@@ -218,7 +232,7 @@ impl Service {
                     self.peek(request, &mut continuation).await;
                     Err(refusal)
                 }
-                Ok(()) if route == WEBSOCKET => hrana::socket::accept(request, &target.database),
+                Ok(()) if route == WEBSOCKET => hrana::handshake::accept(request, &target.database),
                 Ok(()) => {
                     self.authorize_and_dispatch(
                         &target,
@@ -253,7 +267,7 @@ impl Service {
             foreign_keys.update(scope, headers);
         }
         if is_of_node {
-            tickets::put(headers, HORIZON, self.node.horizon());
+            put(headers, HORIZON, self.node.horizon());
         }
         self.guard.add_headers(cors, headers);
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
@@ -262,8 +276,8 @@ impl Service {
             HeaderValue::from_static(rqlite::API_VERSION),
         );
         // A forwarded response already has the leader's header.
-        if !headers.contains_key(rqlite::SERVED_BY) {
-            headers.insert(rqlite::SERVED_BY, self.url.clone());
+        if !headers.contains_key(SERVED_BY) {
+            headers.insert(SERVED_BY, self.url.clone());
         }
         Ok(response)
     }
@@ -369,10 +383,10 @@ impl Service {
             reconnects && !changes::needs_leader(changes::last_event_id(&head.headers).as_deref());
         let lacks_data = match self.node.is_proxy() {
             true => !proxy::is_own_route(route),
-            false => forward::uses_data(route) && !self.node.stores_data(),
+            false => routing::uses_data(route) && !self.node.stores_data(),
         };
         if !lacks_data
-            && (resumes || !forward::needs_leader(route, &head.method, &authorized.parameters))
+            && (resumes || !routing::needs_leader(route, &head.method, &authorized.parameters))
         {
             let again = (route == "/db/changes").then(|| head.clone());
             let call = authorized.call(head, Upload::new(body, pace));
@@ -386,7 +400,7 @@ impl Service {
             };
         }
         let leader_timeout = authorized.parameters.timeout(LEADER_TIMEOUT)?;
-        if forward::is_streamed(route) {
+        if routing::is_streamed(route) {
             return self
                 .stream_to_leader(&authorized, head, body, leader_timeout)
                 .await;
@@ -437,8 +451,8 @@ impl Service {
             }
             "/db/changes" => changes::answer(self, call).await,
             route if status_page::handles(route) => status_page::answer(self, call).await,
-            route if replicas::handles(route) => replicas::answer(self, call).await,
-            route if hrana::handles(route) => hrana::answer(self, call).await,
+            route if route::is_replica(route) => replicas::answer(self, call).await,
+            route if route::is_hrana(route) => hrana::answer(self, call).await,
             _ => rqlite::answer(self, call).await,
         }
     }
@@ -447,7 +461,7 @@ impl Service {
 /// Builds an error response in the format of a route.
 fn response_to(route: &str, refusal: &Refusal) -> Response<Body> {
     let mut response = match route {
-        _ if hrana::handles(route) => hrana::refused(refusal),
+        _ if route::is_hrana(route) => hrana::refused(refusal),
         // A client reports this as the error of the write after which it syncs.
         "/sync/" if !refusal.message.is_empty() => {
             let message = format!(
@@ -463,7 +477,7 @@ fn response_to(route: &str, refusal: &Refusal) -> Response<Body> {
             .headers_mut()
             .insert(UNDONE, HeaderValue::from_static("1"));
     }
-    if refusal.status == StatusCode::UNAUTHORIZED && replicas::handles(route) {
+    if refusal.status == StatusCode::UNAUTHORIZED && route::is_replica(route) {
         *response.body_mut() = Body::Whole(
             "not authorized: a replica needs a valid token with the read permission\n".into(),
         );

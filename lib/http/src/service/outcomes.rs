@@ -10,12 +10,13 @@ use hyper::{Response, StatusCode};
 use tokio::time::Instant;
 
 use super::{AuthorizedRequest, Call, Service, response_to};
-use crate::body::Body;
+use crate::body::upload::BufferedBody;
+use crate::body::{Body, reply};
+use crate::forward::Losses;
 use crate::forward::tickets::{self, RESOLVE, Ticketing};
-use crate::forward::{Losses, UNDONE};
+use crate::headers::{UNDONE, put};
 use crate::refusal::Refusal;
-use crate::upload::BufferedBody;
-use crate::{hrana, reply};
+use crate::route;
 
 /// In the leader's response, with one of the following values.
 const OUTCOME: HeaderName = HeaderName::from_static("x-ferrolite-outcome");
@@ -33,7 +34,7 @@ impl AuthorizedRequest<'_> {
     /// Whether the request may write, and only in a session of its own.
     pub(super) fn is_resolvable(&self) -> bool {
         self.permit.rights().write
-            && (hrana::handles(self.route)
+            && (route::is_hrana(self.route)
                 || matches!(self.route, "/db/execute" | "/db/request")
                     && !self.parameters.has("queue"))
     }
@@ -48,7 +49,7 @@ pub(super) fn is_unknown(answer: &mut Result<Response<Body>, Refusal>) -> bool {
 }
 
 fn marked(mut response: Response<Body>, outcome: &str) -> Response<Body> {
-    tickets::put(response.headers_mut(), OUTCOME, outcome);
+    put(response.headers_mut(), OUTCOME, outcome);
     response
 }
 

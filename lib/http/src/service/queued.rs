@@ -10,14 +10,14 @@ use tokio::time::Instant;
 use super::outcomes::{self, Resolved};
 use super::{AuthorizedRequest, Service};
 use crate::access::Rights;
+use crate::access::permit::Permit;
 use crate::body::Body;
+use crate::body::upload::BufferedBody;
 use crate::forward::Losses;
 use crate::forward::tickets::Ticketing;
-use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::route;
-use crate::upload::BufferedBody;
 
 const ROUTE: &str = "/db/execute";
 /// The writes have been acknowledged, so the wait for a leader has no practical limit.

@@ -8,14 +8,14 @@ use bytes::Bytes;
 use hyper::{HeaderMap, Request, Response, StatusCode};
 
 use super::{AuthorizedRequest, LEADER_TIMEOUT, Service};
+use crate::access::permit::Permit;
 use crate::access::{Credentials, Forwarded, Rights, unauthorized};
 use crate::body::Body;
-use crate::erased::Caller;
-use crate::permit::Permit;
+use crate::body::upload::BufferedBody;
+use crate::node::erased::Caller;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::route;
-use crate::upload::BufferedBody;
 
 /// A client with its credentials, and the database that it uses.
 #[derive(Clone)]

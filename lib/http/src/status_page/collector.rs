@@ -21,10 +21,10 @@ use tokio::time::{Instant, timeout};
 use super::statements::ReportWithStatements;
 use crate::access::Rights;
 use crate::body::Body;
-use crate::erased::DynNode;
-use crate::forward::FORWARDED;
-use crate::members;
-use crate::reply::JSON;
+use crate::body::reply::JSON;
+use crate::forward::members;
+use crate::headers::FORWARDED;
+use crate::node::erased::DynNode;
 
 /// Timeout for one node. The page shows which nodes did not respond, and the browser polls again soon.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);

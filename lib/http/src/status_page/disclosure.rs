@@ -7,32 +7,17 @@
 use std::collections::BTreeSet;
 
 use ferrolite_sql_text::normalize::normalize;
-use serde::{Deserialize, Serialize};
 
-use super::report::Transaction;
-use super::statements::{self, ReportWithStatements, StatementStats};
+use super::statements::{self, ReportWithStatements};
 use crate::access::{Credentials, Rights};
-use crate::erased::{Caller, DynNode};
 use crate::metrics::{Family, Sample};
+use crate::node::erased::{Caller, DynNode};
+use crate::node::report::{AttachedActivity, StatementStats};
 
 /// Maximum number of databases in a report. The largest ones are kept.
 const MAX_DATABASES: usize = 1000;
 /// Replaces the statement of a transaction for a viewer who may not see it.
 const HIDDEN: &str = "(hidden)";
-
-/// The statements and transactions of sessions with attached databases, each with the names of those databases. The
-/// name `*` stands for any database.
-///
-/// They are kept apart from the others, for which only the main database is checked.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct AttachedActivity {
-    /// See [`crate::Node::statements`].
-    pub statements: Vec<(StatementStats, Vec<String>)>,
-    /// See [`Report::transactions`](super::Report::transactions).
-    pub transactions: Vec<(Transaction, Vec<String>)>,
-}
 
 /// The sender of a request for status information.
 pub(crate) struct Viewer<'r> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::overview::NodeView;
-use super::report::Report;
 use crate::node::Role;
+use crate::node::report::Report;
 
 /// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -275,8 +275,8 @@ fn bytes(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
-    use super::super::report::{Disk, Transaction};
     use super::*;
+    use crate::node::report::{Disk, Transaction};
 
     fn voter(id: u64, is_here: bool) -> NodeView {
         let report = Report {

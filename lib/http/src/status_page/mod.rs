@@ -13,7 +13,6 @@ mod disclosure;
 mod findings;
 mod overview;
 mod protection;
-mod report;
 mod statements;
 
 use base64::Engine;
@@ -27,23 +26,18 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::collector::Collector;
 use self::collector::Sender;
-pub use self::disclosure::AttachedActivity;
 pub(crate) use self::disclosure::Viewer;
 use self::overview::{Overview, PeerVersions};
 use self::protection::Protections;
-pub use self::protection::{BackupState, Protection};
-pub use self::report::{
-    Database, Disk, Load, MemberInfo, Report, RoundTrip, Times, Transaction, Warning,
-};
 use self::statements::ReportWithStatements;
-pub use self::statements::StatementStats;
+use crate::access::permit::Permit;
 use crate::body::Body;
-use crate::forward::FORWARDED;
+use crate::body::reply::{self, reply};
+use crate::headers::FORWARDED;
 use crate::metrics;
-use crate::permit::Permit;
+use crate::node::report::StatementStats;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
-use crate::reply::{self, reply};
 use crate::service::{Call, Service};
 
 /// The page template. `NONCE` is replaced with a random value in each response, and `PAGE_ROUTE` with its route.

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::findings::{self, Finding, Level};
 use super::protection::{self, Backup, Protections};
-use super::report::{Database, Load, Report, Times};
 use crate::node::Role;
+use crate::node::report::{Database, Load, Report, Times};
 
 /// For each reporting node, the versions with which the others last connected to it.
 pub(super) type PeerVersions = BTreeMap<u64, BTreeMap<u64, String>>;
@@ -169,7 +169,7 @@ fn slower(one: Option<Times>, other: Option<Times>) -> Option<Times> {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
-    use crate::status_page::report::MemberInfo;
+    use crate::node::report::MemberInfo;
 
     fn report(id: u64, leader: Option<u64>, term: u64, applied: u64) -> Report {
         let member = |id| MemberInfo {

@@ -2,31 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::findings::{Finding, warning};
-
-/// What a node reports on the continuous backup and on its own settings. Any user may see it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct Protection {
-    /// The state of the continuous backup, if the cluster is expected to have one.
-    pub backup: Option<BackupState>,
-    /// The settings that the node had at an earlier start and now lacks: `tls` or `backup`.
-    pub missing_settings: Vec<String>,
-}
-
-/// The state of the continuous backup, as far as one node knows it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct BackupState {
-    /// The age of the oldest write that is not in the backup.
-    pub behind_seconds: u64,
-    /// Why the backup has stopped, if it has.
-    pub stopped: Option<String>,
-}
+use crate::node::report::Protection;
 
 /// The reports by node ID.
 pub(super) type Protections = BTreeMap<u64, Protection>;
@@ -97,6 +76,7 @@ pub(super) fn findings(backup: &Backup, nodes: &Protections) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::node::report::BackupState;
 
     fn node(stopped: Option<&str>, missing: &[&str]) -> Protection {
         Protection {

@@ -6,39 +6,9 @@ use std::collections::btree_map::Entry;
 
 use serde::{Deserialize, Serialize};
 
-use super::disclosure::AttachedActivity;
-use super::protection::Protection;
-use super::report::Report;
 use crate::metrics::{Family, Kind, Sample, float};
-
-/// The statistics of one normalized statement in one database, since the node started.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct StatementStats {
-    /// The name of the database.
-    pub database: String,
-    /// Identifies the statement on all nodes.
-    pub id: String,
-    /// The statement without its values. A long one is cut.
-    pub sql: String,
-    /// The number of calls, including those that failed.
-    pub calls: u64,
-    /// The number of calls that failed.
-    pub errors: u64,
-    /// The total time of all calls, in microseconds.
-    pub total_micros: u64,
-    /// The time of the slowest call, in microseconds.
-    pub max_micros: u64,
-    /// The number of rows and index entries that all calls have read.
-    pub rows_read: u64,
-    /// Whether the latest plan has a full scan of a table or an index.
-    pub scans: bool,
-}
-
-impl StatementStats {
-    /// The maximum number of statements in a response.
-    pub const LISTED: usize = 50;
-}
+use crate::node::report::Report;
+use crate::node::report::{AttachedActivity, Protection, StatementStats};
 
 /// A node's response to `/overview?own`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::access::unauthorized;
 use crate::body::Body;
-use crate::forward::UNDONE;
+use crate::headers::UNDONE;
 use crate::json::{Error, Reader};
 use crate::memory::{Buffer, Footprint};
 use crate::refusal::Refusal;

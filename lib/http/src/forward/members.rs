@@ -16,9 +16,10 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::body::Body;
-use crate::erased::{DynNode, boxed};
+use crate::headers::SERVED_BY;
 use crate::node::Role;
-use crate::rqlite::SERVED_BY;
+use crate::node::erased::DynNode;
+use crate::task::boxed;
 
 /// Maximum length of a version string.
 const VERSION_BYTES: usize = 100;

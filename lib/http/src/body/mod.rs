@@ -7,6 +7,12 @@
 //! Results that may still be taken back are [held](Output::hold) as far as the node's memory allows, and sent beyond that.
 //! Writing a response therefore never fails for lack of memory.
 
+pub(crate) mod budget;
+pub(crate) mod guarded;
+mod pretty;
+pub(crate) mod reply;
+pub(crate) mod upload;
+
 use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
@@ -20,10 +26,10 @@ use hyper::body::{Body as _, Frame, Incoming, SizeHint};
 use hyper::header::CONTENT_LENGTH;
 use tokio::sync::mpsc;
 
+use self::guarded::Guarded;
+use self::pretty::Indenter;
+use crate::failure::Failure;
 use crate::memory::Footprint;
-use crate::node::{Chunks, Failure};
-use crate::permit::Guarded;
-use crate::pretty::Indenter;
 use crate::refusal::Refusal;
 
 /// Output is sent as soon as this many bytes are buffered.
@@ -244,7 +250,7 @@ impl Output {
         Ok(())
     }
 
-    async fn send(&mut self, chunk: Bytes) -> Result<(), Failure> {
+    pub(crate) async fn send(&mut self, chunk: Bytes) -> Result<(), Failure> {
         // A change feed sends small chunks, and is idle most of the time.
         if chunk.len() >= CHUNK_BYTES / 2 && self.unsent.memory.bytes() < STREAMING_BYTES {
             self.unsent.memory.settle(STREAMING_BYTES);
@@ -252,12 +258,6 @@ impl Output {
         self.sent_bytes += chunk.len();
         let sent = self.chunks.send(chunk).await;
         sent.map_err(|_| Failure::new(ErrorCode::INTERRUPT, "the client disconnected"))
-    }
-}
-
-impl Chunks for Output {
-    async fn take(&mut self, chunk: Bytes) -> Result<(), Failure> {
-        self.send(chunk).await
     }
 }
 

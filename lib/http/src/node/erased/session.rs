@@ -7,7 +7,8 @@ use ferrolite_wire::outcome::Ticket;
 
 use super::sinks::{AnyRows, DynRows};
 use super::{Fallible, object_safe};
-use crate::{Description, ExecSummary, Interrupter, Permit, Session, Statement};
+use crate::access::permit::Permit;
+use crate::node::{Description, ExecSummary, Interrupter, Session, Statement};
 
 pub(crate) type AnySession = Box<dyn DynSession>;
 

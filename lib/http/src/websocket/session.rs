@@ -10,12 +10,12 @@ use ferrolite_sql_text::{TransactionEffect, classify};
 use super::protocol::Reply;
 use super::settings::Settings;
 use super::upstream::{Download, Login, Payload};
-use crate::erased::boxed;
+use crate::execution::sql::is_begin;
 use crate::hrana::baton::{self, Loss};
 use crate::hrana::error::StreamError;
 use crate::hrana::model::Request;
 use crate::memory::OUT_OF_MEMORY;
-use crate::rqlite::is_begin;
+use crate::task::boxed;
 
 pub(super) const EXPIRED: &str = "STREAM_EXPIRED";
 /// Errors after which a session may reject every statement: an operator has ended its transaction, the engine has failed,

@@ -1,5 +1,9 @@
 //! The interface between the HTTP server and a node.
 
+pub(crate) mod discard_rows;
+pub(crate) mod erased;
+pub(crate) mod report;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
@@ -11,47 +15,19 @@ use ferrolite_memory::Account;
 use ferrolite_sql_text::settings::ForeignKeyActions;
 use ferrolite_wire::changes::{Changes, FullPosition, History};
 use ferrolite_wire::outcome::{Horizon, Outcome, Ticket};
-use ferrolite_wire::{ChangesFrom, ENGINE_RESTARTED, ErrorCode, Value};
+use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use self::discard_rows::DiscardRows;
+use self::report::{Protection, Report, StatementStats};
+use crate::access::permit::Permit;
 use crate::access::{AccessLevel, Credentials, Forwarded, Rights};
-use crate::execution::discard_rows::DiscardRows;
+use crate::body::Output;
+use crate::body::upload::Upload;
+use crate::failure::Failure;
 use crate::metrics::Family;
-use crate::permit::Permit;
 use crate::refusal::Refusal;
-use crate::replicas::ReplicaFrames;
-use crate::status_page::{Protection, Report, StatementStats};
-use crate::upload::Upload;
-
-/// An error with an SQLite extended result code and a message.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure {
-    /// An SQLite result code, or one that dqlite or Ferrolite adds.
-    pub code: ErrorCode,
-    /// The message in SQLite's wording, without the code.
-    pub message: String,
-}
-
-impl Failure {
-    /// Creates a failure.
-    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self {
-            code,
-            message: message.into(),
-        }
-    }
-
-    /// Whether the code reports a change of leader, but the cause is that the SQL engine has failed.
-    pub(crate) fn is_engine_restart(&self) -> bool {
-        self.code.is_leadership_error() && self.message.starts_with(ENGINE_RESTARTED)
-    }
-
-    /// Whether the cause is that other work has the node's memory, so that a later attempt may succeed.
-    pub(crate) fn is_memory_in_use(&self) -> bool {
-        self.code == ErrorCode::NOMEM && self.message.contains("retry later")
-    }
-}
 
 /// The read consistency of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -468,6 +444,24 @@ pub struct Statement {
     pub alone: bool,
 }
 
+impl Statement {
+    /// The only statement of `sql`.
+    pub(crate) fn single(sql: Arc<str>, parameters: Vec<Value>, extent: AccessLevel) -> Self {
+        Self {
+            sql,
+            at: 0,
+            parameters,
+            extent,
+            alone: true,
+        }
+    }
+
+    /// A statement of the server's own that returns no rows.
+    pub(crate) fn control(sql: &str) -> Self {
+        Self::single(sql.into(), Vec::new(), AccessLevel::Writes)
+    }
+}
+
 /// The outcome of a successful statement.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ExecSummary {
@@ -541,6 +535,12 @@ pub trait Chunks: Send {
     /// Receives the size of the file, before its first chunk. By default it is ignored.
     fn set_length(&mut self, bytes: u64) {
         let _ = bytes;
+    }
+}
+
+impl Chunks for Output {
+    async fn take(&mut self, chunk: Bytes) -> Result<(), Failure> {
+        self.send(chunk).await
     }
 }
 
@@ -629,4 +629,16 @@ pub struct Check {
     pub name: &'static str,
     /// The reason why the check failed, or `None` if it passed.
     pub problem: Option<String>,
+}
+
+/// The response to a replica's request for frames.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReplicaFrames {
+    /// One or more frames in the format of SQLite's WAL, in chunks that responses may share.
+    Some(Vec<Bytes>),
+    /// The generation has no more frames.
+    End {
+        /// The client continues with the next generation until it has reached this one.
+        newest: u32,
+    },
 }

@@ -1,12 +1,14 @@
 //! The HTTP server: connection handling and graceful shutdown.
 
+mod connection;
+mod repoll;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures_util::TryFutureExt;
-use hyper::http::HeaderValue;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -14,31 +16,22 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
+use self::connection::Connection;
+use self::repoll::repolling;
 use crate::compatibility::Compatibility;
-use crate::connection::Connection;
 use crate::cross_origin::Browsers;
-use crate::delivery::Deliveries;
-use crate::erased::{self, Boxed, Caller, Stream};
-use crate::heartbeat;
-use crate::hrana::socket::Upgrade;
-use crate::limits::Limits;
+use crate::forward::delivery::Deliveries;
+use crate::forward::heartbeat;
+use crate::hrana::handshake::Upgrade;
 use crate::node::Node;
+use crate::node::erased::{self, Caller, Stream};
 use crate::refusal::Refusal;
-use crate::repoll::repolling;
 use crate::rqlite::foreign_keys::ConnectionSettings;
-use crate::service::Service;
+use crate::service::{Options, Service};
+use crate::task::Boxed;
 
 /// Maximum size of a request head, in bytes.
 const HEAD_BYTES: usize = 128 << 10;
-
-/// Server configuration.
-#[derive(Debug, Clone, Default)]
-pub struct Options {
-    /// Resource limits for clients.
-    pub limits: Limits,
-    /// An origin whose pages may use the node from a browser, or `*` for any. The node's own origin is always allowed.
-    pub allowed_origin: Option<HeaderValue>,
-}
 
 /// Whether a connection that begins with this byte is HTTP. Every method begins with an uppercase letter, unlike
 /// dqlite's protocol versions and TLS.

@@ -1,6 +1,6 @@
 //! The messages of Hrana over WebSocket.
 
-use crate::body_budget::Reservation;
+use crate::body::budget::Reservation;
 use crate::hrana::error::StreamError;
 use crate::hrana::model::{Batch, Request, Sql};
 use crate::hrana::parse;

@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::body_budget::{BodyBudget, Reservation};
+use crate::body::budget::{BodyBudget, Reservation};
 use crate::limits::PACE_BYTES;
 use crate::memory::Footprint;
 use crate::refusal::Refusal;

@@ -13,11 +13,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::sinks::{AnyChangeSink, AnyChunks, DynChangeSink, DynChunks};
 use super::{AnySession, Boxed, Fallible, object_safe};
-use crate::{
-    AttachedActivity, Check, Credentials, Family, Forwarded, Leader, Node, Permit, Protection,
-    ReadConsistency, Refusal, ReplicaFrames, Report, Rights, StatementStats, Status, Subscription,
-    Upload,
-};
+use crate::access::permit::Permit;
+use crate::access::{Credentials, Forwarded, Rights};
+use crate::body::upload::Upload;
+use crate::metrics::Family;
+use crate::node::report::{AttachedActivity, Protection, Report, StatementStats};
+use crate::node::{Check, Leader, Node, ReadConsistency, ReplicaFrames, Status, Subscription};
+use crate::refusal::Refusal;
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 

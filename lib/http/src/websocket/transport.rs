@@ -23,7 +23,7 @@ use tokio_tungstenite::tungstenite::{Error, Message, Utf8Bytes};
 
 use super::fragmenter::Fragmenter;
 use super::meter::{Meter, Metered};
-use crate::body_budget::BodyBudget;
+use crate::body::budget::BodyBudget;
 use crate::limits::{Limits, PACE_BYTES};
 use crate::memory::Footprint;
 

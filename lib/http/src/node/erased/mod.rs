@@ -6,19 +6,12 @@ mod node;
 mod session;
 mod sinks;
 
-use std::pin::Pin;
-
 pub(crate) use self::node::{Caller, DynNode, Stream, caller};
 pub(crate) use self::session::AnySession;
-use crate::node::Failure;
+use crate::failure::Failure;
+use crate::task::Boxed;
 
-pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 type Fallible<'a, T = ()> = Boxed<'a, Result<T, Failure>>;
-
-/// Erases the type of a task, for each of which the runtime is compiled again.
-pub(crate) fn boxed<T>(task: impl Future<Output = T> + Send + 'static) -> Boxed<'static, T> {
-    Box::pin(task)
-}
 
 /// Declares a trait, and implements it for all types that have another one.
 macro_rules! object_safe {

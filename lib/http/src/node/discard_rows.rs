@@ -2,7 +2,8 @@
 
 use ferrolite_wire::Value;
 
-use crate::node::{Failure, ResultHeader, Rows};
+use crate::failure::Failure;
+use crate::node::{ResultHeader, Rows};
 
 /// Discards all rows.
 pub(crate) struct DiscardRows;

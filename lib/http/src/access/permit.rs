@@ -1,7 +1,5 @@
 //! The rights of a request's sender, and their revocation while the request runs.
 
-mod guard;
-
 use std::any::Any;
 use std::borrow::Cow;
 use std::fmt;
@@ -12,9 +10,8 @@ use std::task::Poll;
 
 use ferrolite_wire::ErrorCode;
 
-pub(crate) use self::guard::Guarded;
 use crate::access::{Credentials, Rights};
-use crate::node::Failure;
+use crate::failure::Failure;
 
 /// A future that an [`Authority`] returns.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -37,7 +34,7 @@ pub struct Permit {
     token: Option<Arc<str>>,
     caller: Option<Cow<'static, str>>,
     /// None if the rights never change.
-    authority: Option<Arc<dyn Authority>>,
+    pub(crate) authority: Option<Arc<dyn Authority>>,
     extension: Option<Arc<dyn Any + Send + Sync>>,
     /// The node could not determine the sender's rights, so a later request may get more.
     is_provisional: bool,
@@ -192,7 +189,7 @@ impl Permit {
     }
 }
 
-fn revocation() -> Failure {
+pub(crate) fn revocation() -> Failure {
     Failure::new(
         ErrorCode::AUTH,
         "not authorized: access was revoked while the request ran; writes that were already being committed may have taken effect",

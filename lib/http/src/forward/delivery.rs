@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::body::{self, Body, CHUNK_BYTES, Watcher};
 use crate::forward::keepalive::Message;
-use crate::hrana;
+use crate::route;
 
 /// A forwarding node is lost after this much silence, or after [`SILENT_LATENCIES`] if that is longer.
 const SILENCE_TIMEOUT: Duration = Duration::from_millis(1200);
@@ -156,7 +156,7 @@ impl Deliveries {
             connection: Arc::clone(self),
             delivery,
             has_chunks: request.version() >= Version::HTTP_11,
-            ends_with_baton: hrana::ends_with_baton(request.uri().path()),
+            ends_with_baton: route::ends_with_baton(request.uri().path()),
             needs_reset: false,
         }
     }

@@ -13,10 +13,10 @@ use hyper::body::{Body as _, Frame};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
-use super::{Permit, revocation};
 use crate::access::Rights;
+use crate::access::permit::{Permit, revocation};
 use crate::body::{Body, CHUNK_BYTES};
-use crate::erased::boxed;
+use crate::task::boxed;
 
 /// See the [module](self).
 pub(crate) struct Guarded {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-use crate::delivery::Deliveries;
+use crate::forward::delivery::Deliveries;
 use crate::limits::PACE_BYTES;
 
 /// See the [module](self).

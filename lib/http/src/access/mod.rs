@@ -6,6 +6,8 @@
 //! of date, so it also [describes the caller](crate::Permit::with_caller), whose rights the leader determines itself.
 //! Both nodes end the request if its [permit](crate::Permit) is revoked.
 
+pub(crate) mod permit;
+
 use std::borrow::Cow;
 
 use base64::Engine;
@@ -14,9 +16,9 @@ use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use crate::forward::{self, FORWARDED};
+use crate::headers::{self, FORWARDED};
 use crate::refusal::Refusal;
-use crate::replicas;
+use crate::route;
 
 /// The unverified credentials of a request.
 #[derive(Clone, PartialEq, Eq)]
@@ -179,7 +181,7 @@ pub struct Forwarded<'a> {
 impl<'a> Forwarded<'a> {
     pub(crate) fn of(headers: &'a HeaderMap) -> Self {
         Self {
-            user: forward::user(headers),
+            user: headers::user(headers),
             rights: headers
                 .get(FORWARDED)
                 .map(|header| Rights::ALL.limit_to_header(header)),
@@ -237,7 +239,7 @@ pub(crate) fn check(route: &str, method: &Method, rights: Rights) -> Result<Righ
         // Probes have no credentials, and these routes disclose little.
         "/livez" | "/readyz" | "/health" | "/version" | "/v1" | "/v2" | "/v3" => only(Rights::NONE),
         "/db/query" | "/db/sql" | "/db/backup" | "/db/changes" => only(Rights::READ),
-        route if replicas::handles(route) => only(Rights::READ),
+        route if route::is_replica(route) => only(Rights::READ),
         "/db/execute" | "/db/load" => (rights.write, all),
         "/boot" => (rights.replace, all),
         "/db/request" => (rights.read && rights.write, all),

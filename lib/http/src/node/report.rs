@@ -191,3 +191,68 @@ impl From<Status> for Report {
         }
     }
 }
+
+/// What a node reports on the continuous backup and on its own settings. Any user may see it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Protection {
+    /// The state of the continuous backup, if the cluster is expected to have one.
+    pub backup: Option<BackupState>,
+    /// The settings that the node had at an earlier start and now lacks: `tls` or `backup`.
+    pub missing_settings: Vec<String>,
+}
+
+/// The state of the continuous backup, as far as one node knows it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct BackupState {
+    /// The age of the oldest write that is not in the backup.
+    pub behind_seconds: u64,
+    /// Why the backup has stopped, if it has.
+    pub stopped: Option<String>,
+}
+
+/// The statistics of one normalized statement in one database, since the node started.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StatementStats {
+    /// The name of the database.
+    pub database: String,
+    /// Identifies the statement on all nodes.
+    pub id: String,
+    /// The statement without its values. A long one is cut.
+    pub sql: String,
+    /// The number of calls, including those that failed.
+    pub calls: u64,
+    /// The number of calls that failed.
+    pub errors: u64,
+    /// The total time of all calls, in microseconds.
+    pub total_micros: u64,
+    /// The time of the slowest call, in microseconds.
+    pub max_micros: u64,
+    /// The number of rows and index entries that all calls have read.
+    pub rows_read: u64,
+    /// Whether the latest plan has a full scan of a table or an index.
+    pub scans: bool,
+}
+
+impl StatementStats {
+    /// The maximum number of statements in a response.
+    pub const LISTED: usize = 50;
+}
+
+/// The statements and transactions of sessions with attached databases, each with the names of those databases. The
+/// name `*` stands for any database.
+///
+/// They are kept apart from the others, for which only the main database is checked.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct AttachedActivity {
+    /// See [`crate::Node::statements`].
+    pub statements: Vec<(StatementStats, Vec<String>)>,
+    /// See [`Report::transactions`].
+    pub transactions: Vec<(Transaction, Vec<String>)>,
+}

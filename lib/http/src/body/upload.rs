@@ -10,7 +10,7 @@ use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
 use tokio::time::Instant;
 
-use crate::body_budget::{BodyBudget, Reservation};
+use crate::body::budget::{BodyBudget, Reservation};
 use crate::limits::PACE_BYTES;
 use crate::memory::{Buffer, Footprint};
 use crate::refusal::Refusal;

@@ -2,9 +2,9 @@
 //!
 //! Frameworks run PRAGMAs such as `foreign_keys = ON` once, and then keep their connection for days.
 
+use crate::execution::sql::pragma;
 use crate::hrana::baton::{self, Loss};
 use crate::hrana::model::Request;
-use crate::rqlite::pragma;
 
 /// PRAGMAs that only affect their session, and are safe to repeat.
 const RESTORABLE: [&str; 15] = [

@@ -5,7 +5,8 @@ use ferrolite_wire::Value;
 use ferrolite_wire::changes::{Changes, FullPosition, History};
 
 use super::{Fallible, object_safe};
-use crate::{ChangeSink, Chunks, Failure, ResultHeader, Rows};
+use crate::failure::Failure;
+use crate::node::{ChangeSink, Chunks, ResultHeader, Rows};
 
 object_safe!(DynRows for T where T: Rows {
     fn begin(&mut self, head: &ResultHeader) { Rows::begin(self, head) }

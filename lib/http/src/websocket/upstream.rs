@@ -10,16 +10,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::protocol::Reply;
+use crate::access::permit::Permit;
 use crate::body::Body;
-use crate::body_budget::Reservation;
+use crate::body::budget::Reservation;
+use crate::body::upload::BufferedBody;
 use crate::hrana::error::StreamError;
 use crate::hrana::model::{Request, Sql, Text};
 use crate::hrana::retraction;
 use crate::memory::{Buffer, Footprint};
-use crate::permit::Permit;
 use crate::refusal::Refusal;
 use crate::service::{Client, LEADER_TIMEOUT};
-use crate::upload::BufferedBody;
 
 pub(super) const PIPELINE: &str = "/v3/pipeline";
 /// Responses up to this size are exempt from the response budget, so that a commit is always acknowledged.
