@@ -20,11 +20,11 @@ use hyper::{HeaderMap, Method, Response, StatusCode};
 use crate::access::Rights;
 use crate::access::permit::Permit;
 use crate::body::{self, Body, CHUNK_BYTES, Output};
+use crate::call::{Call, Context};
 use crate::failure::Failure;
 use crate::memory::Buffer;
 use crate::node::{ChangeSink, Chunks, Subscription};
 use crate::refusal::Refusal;
-use crate::service::{Call, Service};
 
 const ROUTE: &str = "/db/changes";
 const EVENTS: &str = "text/event-stream";
@@ -39,7 +39,7 @@ const POSITION_EVENT: &str = "event: position\ndata\n";
 /// Maximum duration of a stream.
 const MAX_DURATION: Duration = Duration::from_secs(600);
 
-pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(context: &Context, call: Call) -> Result<Response<Body>, Refusal> {
     if call.method != Method::GET {
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""));
     }
@@ -61,9 +61,9 @@ pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Bod
         columns: names("columns"),
         may_begin: call.rights.write,
     };
-    let (node, database) = (Arc::clone(&service.node), call.database);
+    let (node, database) = (Arc::clone(&context.node), call.database);
     let permit = call.permit;
-    let body = body::produce(&service.memory, move |out| async move {
+    let body = body::produce(&context.memory, move |out| async move {
         let mut events = Events {
             permit,
             text: Buffer::new(out.footprint()),

@@ -6,39 +6,84 @@
 //! [`Node`] trait.
 //!
 //! A [`Server`] accepts established connections of any transport and serves each in the calling task. [`Limits`] bound
-//! the size and transfer rate of bodies, and whatever grows with a request is charged to the [node's account](Node::memory)
-//! (`memory`). Responses are streamed (`body`). If a client disconnects, its
-//! response is dropped together with the session that produces it. Requests that need the leader are forwarded
-//! (`forward`), and end when their response can no longer be delivered (`delivery`). A connection can be upgraded to a
-//! WebSocket (`hrana::socket`). A [`Proxy`] is a server that only forwards.
+//! the size and transfer rate of bodies, and whatever grows with a request is charged to the [node's account](Node::memory).
+//! Responses are streamed. If a client disconnects, its response is dropped together with the session that produces it.
+//! Requests that need the leader are forwarded, and a [`Proxy`] is a server that only forwards.
+//!
+//! Each layer uses only the layers below it:
+//!
+//! ```text
+//! connections   server, websocket                      accept requests; a WebSocket's become Hrana over HTTP
+//! service       service                                authorizes a request, runs it on the leader, resolves its outcome
+//! APIs          rqlite, hrana, changes, replicas,      answer a request that is to run on this node
+//!               status_page, health
+//! calls         call, execution                        that request, and its statements in a session
+//! cluster       forward, cross_origin, compatibility   connections to other nodes; origins and host names
+//! node          node, proxy, metrics                   the interface to a node, and a node without data
+//! access        access                                 credentials, rights and their revocation
+//! bodies        body, json, memory                     reading and writing within the memory account
+//! basics        route, query_string, headers, limits,
+//!               refusal, failure, task
+//! ```
+
+// From the bottom layer to the top: a module uses only those listed before it, which `cargo xtask tidy` checks. The
+// empty lines keep rustfmt from sorting the list.
+
+mod task;
+
+mod failure;
+
+mod refusal;
+
+mod limits;
+
+mod headers;
+
+mod query_string;
+
+mod route;
+
+mod memory;
+
+mod body;
+
+mod json;
 
 mod access;
-mod body;
-mod changes;
-mod compatibility;
-mod cross_origin;
-mod execution;
-mod failure;
-mod forward;
-mod headers;
-mod health;
-mod hrana;
-mod json;
-mod limits;
-mod memory;
+
 mod metrics;
+
 mod node;
+
 mod proxy;
-mod query_string;
-mod refusal;
-mod replicas;
-mod route;
+
+mod cross_origin;
+
+mod compatibility;
+
+mod forward;
+
+mod execution;
+
+mod call;
+
 mod rqlite;
-mod server;
-mod service;
+
+mod hrana;
+
+mod changes;
+
+mod replicas;
+
 mod status_page;
-mod task;
+
+mod health;
+
+mod service;
+
 mod websocket;
+
+mod server;
 
 pub use self::access::permit::{Authority, Pending, Permit};
 pub use self::access::{AccessLevel, Credentials, Forwarded, Rights};

@@ -7,9 +7,9 @@ use hyper::{Method, Response, StatusCode};
 
 use crate::body::reply::{self, reply};
 use crate::body::{self, Body};
+use crate::call::{Call, Context};
 use crate::node::{Chunks, ReplicaFrames};
 use crate::refusal::Refusal;
-use crate::service::{Call, Service};
 
 const BINARY: &str = "application/octet-stream";
 
@@ -32,12 +32,12 @@ pub(crate) fn unknown_generation() -> Response<Body> {
     reply::json(r#"{"current_generation":0}"#)
 }
 
-pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(context: &Context, call: Call) -> Result<Response<Body>, Refusal> {
     if call.method != Method::GET {
         let message = "a replica cannot push pages; turn off offline writes, so that the client sends its SQL";
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, message));
     }
-    respond(service, call).await.map_err(|mut refusal| {
+    respond(context, call).await.map_err(|mut refusal| {
         // Clients take both for the end of a generation.
         refusal.status = match refusal.status {
             StatusCode::BAD_REQUEST => StatusCode::CONFLICT,
@@ -48,8 +48,8 @@ pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Bod
     })
 }
 
-async fn respond(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
-    let (node, database) = (Arc::clone(&service.node), call.database);
+async fn respond(context: &Context, call: Call) -> Result<Response<Body>, Refusal> {
+    let (node, database) = (Arc::clone(&context.node), call.database);
     let (_, numbers) = call.uri.path().rsplit_once(call.route).unwrap_or_default();
     let numbers: Option<Vec<u32>> = numbers
         .split_terminator('/')
@@ -68,7 +68,7 @@ async fn respond(service: &Service, call: Call) -> Result<Response<Body>, Refusa
             "the cluster was unavailable; open the replica again",
         )),
         ("/export/", Some(&[generation])) => {
-            let file = body::produce(&service.memory, move |mut out| async move {
+            let file = body::produce(&context.memory, move |mut out| async move {
                 node.replica_export(&database, generation, &mut out).await?;
                 Ok(out)
             });
@@ -77,7 +77,7 @@ async fn respond(service: &Service, call: Call) -> Result<Response<Body>, Refusa
         ("/sync/", Some(&[generation, from, to])) if (1..to).contains(&from) => Ok(
             match node.replica_frames(&database, generation, from..to).await? {
                 ReplicaFrames::Some(chunks) => {
-                    let frames = body::produce(&service.memory, move |mut out| async move {
+                    let frames = body::produce(&context.memory, move |mut out| async move {
                         for chunk in chunks {
                             out.take(chunk).await?;
                         }

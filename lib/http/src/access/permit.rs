@@ -9,8 +9,11 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use ferrolite_wire::ErrorCode;
+use hyper::body::Body as _;
 
 use crate::access::{Credentials, Rights};
+use crate::body::guarded::Guarded;
+use crate::body::{Body, CHUNK_BYTES};
 use crate::failure::Failure;
 
 /// A future that an [`Authority`] returns.
@@ -34,7 +37,7 @@ pub struct Permit {
     token: Option<Arc<str>>,
     caller: Option<Cow<'static, str>>,
     /// None if the rights never change.
-    pub(crate) authority: Option<Arc<dyn Authority>>,
+    authority: Option<Arc<dyn Authority>>,
     extension: Option<Arc<dyn Any + Send + Sync>>,
     /// The node could not determine the sender's rights, so a later request may get more.
     is_provisional: bool,
@@ -162,6 +165,20 @@ impl Permit {
         }
     }
 
+    /// Makes a body that is still being produced end when the sender loses one of the `needed` rights.
+    pub(crate) fn guard(self, needed: Rights, body: Body) -> Body {
+        let is_small = |length| length <= CHUNK_BYTES as u64;
+        let is_done =
+            matches!(body, Body::Whole(_)) || body.size_hint().exact().is_some_and(is_small);
+        if self.authority.is_none() || is_done {
+            return body;
+        }
+        Body::Guarded(Guarded::new(body, async move {
+            self.revoked(needed).await;
+            revocation()
+        }))
+    }
+
     /// Runs `work`, and abandons it when the sender loses one of the `needed` rights.
     pub(crate) async fn during<T, E: From<Failure>>(
         &self,
@@ -189,7 +206,7 @@ impl Permit {
     }
 }
 
-pub(crate) fn revocation() -> Failure {
+fn revocation() -> Failure {
     Failure::new(
         ErrorCode::AUTH,
         "not authorized: access was revoked while the request ran; writes that were already being committed may have taken effect",

@@ -13,9 +13,8 @@ use hyper::body::{Body as _, Frame};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
-use crate::access::Rights;
-use crate::access::permit::{Permit, revocation};
-use crate::body::{Body, CHUNK_BYTES};
+use crate::body::Body;
+use crate::failure::Failure;
 use crate::task::boxed;
 
 /// See the [module](self).
@@ -25,51 +24,44 @@ pub(crate) struct Guarded {
 }
 
 struct Shared {
-    /// None after revocation.
-    body: Option<Body>,
+    /// An error after revocation.
+    body: Result<Body, Failure>,
     /// Wakes the connection that waits for the next frame.
     reader: Option<Waker>,
 }
 
-impl Permit {
-    /// Makes a body that is still being produced end when the sender loses one of the `needed` rights.
-    pub(crate) fn guard(self, needed: Rights, body: Body) -> Body {
-        let is_small = |length| length <= CHUNK_BYTES as u64;
-        let is_done =
-            matches!(body, Body::Whole(_)) || body.size_hint().exact().is_some_and(is_small);
-        if self.authority.is_none() || is_done {
-            return body;
-        }
+impl Guarded {
+    /// Makes `body` end with the error that `revoked` returns.
+    pub(crate) fn new(body: Body, revoked: impl Future<Output = Failure> + Send + 'static) -> Self {
         let shared = Arc::new(Mutex::new(Shared {
-            body: Some(body),
+            body: Ok(body),
             reader: None,
         }));
         let watched = Arc::downgrade(&shared);
         let watcher = tokio::spawn(boxed(async move {
-            self.revoked(needed).await;
+            let failure = revoked.await;
             let Some(shared) = watched.upgrade() else {
                 return;
             };
             let (body, reader) = {
                 let mut shared = shared.lock();
-                (shared.body.take(), shared.reader.take())
+                let body = std::mem::replace(&mut shared.body, Err(failure));
+                (body, shared.reader.take())
             };
             drop(body);
             if let Some(reader) = reader {
                 reader.wake();
             }
         }));
-        Body::Guarded(Guarded {
+        Self {
             shared,
             watcher: watcher.abort_handle(),
-        })
+        }
     }
-}
 
-impl Guarded {
     /// Indents JSON, as [`Body::indent`] does.
     pub(crate) fn indent(&self) {
-        if let Some(body) = &mut self.shared.lock().body {
+        if let Ok(body) = &mut self.shared.lock().body {
             body.indent();
         }
     }
@@ -79,8 +71,11 @@ impl Guarded {
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let mut shared = self.shared.lock();
-        let Some(body) = &mut shared.body else {
-            return Poll::Ready(Some(Err(io::Error::other(revocation().message))));
+        let body = match &mut shared.body {
+            Ok(body) => body,
+            Err(failure) => {
+                return Poll::Ready(Some(Err(io::Error::other(failure.message.clone()))));
+            }
         };
         let frame = Pin::new(body).poll_frame(context);
         if frame.is_pending() {

@@ -183,7 +183,8 @@ impl Output {
 
     /// Appends the arguments of `write!`.
     pub(crate) fn write_fmt(&mut self, text: std::fmt::Arguments<'_>) {
-        crate::json::number(self.text(), text);
+        // Writing to a string cannot fail.
+        let _ = std::fmt::write(self.text(), text);
     }
 
     /// Writes the comma that precedes every item of a list but the first.

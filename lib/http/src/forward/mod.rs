@@ -40,7 +40,7 @@ const FORMER_LEADER_GRACE: Duration = Duration::from_secs(1);
 
 /// Forwards requests over pooled connections.
 pub(crate) struct Forwarder {
-    pub(crate) node: Arc<dyn DynNode>,
+    node: Arc<dyn DynNode>,
     pool: ConnectionPool,
     keepalives: Arc<Keepalives>,
 }

@@ -27,38 +27,54 @@ use hyper::{Method, Response, StatusCode};
 
 pub(crate) use self::continuation::Continuation;
 pub(crate) use self::error::refused;
-pub(crate) use self::lost_pragmas::LostPragmas;
 pub(crate) use self::retry::only_reads;
-pub(crate) use self::stream_table::StreamTable;
 
 use self::baton::Loss;
 use self::error::JSON;
-use self::lost_pragmas::ForeignKeys;
+use self::lost_pragmas::{ForeignKeys, LostPragmas};
 use self::model::{Request, Text};
 use self::stream::Stream;
-use self::stream_table::Found;
+use self::stream_table::{Found, StreamTable};
 use crate::body::budget::Reservation;
 use crate::body::reply::reply;
 use crate::body::{self, Body};
+use crate::call::{Call, Context};
 use crate::execution::retry_guard::RetryGuard;
 use crate::execution::sql::is_begin;
 use crate::json::{self, Reader};
 use crate::memory::Footprint;
 use crate::node::ReadConsistency;
 use crate::refusal::Refusal;
-use crate::service::{Call, Service};
+
+/// The state that outlives a request.
+pub(crate) struct Hrana {
+    context: Arc<Context>,
+    pub(crate) streams: Arc<StreamTable>,
+    pub(crate) lost_pragmas: Arc<LostPragmas>,
+}
+
+impl Hrana {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        let limits = &context.limits;
+        Self {
+            streams: Arc::new(StreamTable::new(limits.stream, limits.streams)),
+            lost_pragmas: Arc::default(),
+            context,
+        }
+    }
+}
 
 /// Handles a Hrana request.
-pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(api: &Hrana, call: Call) -> Result<Response<Body>, Refusal> {
     match (call.route, &call.method) {
         // Version probe.
         ("/v1" | "/v2" | "/v3", &Method::GET) => {
             Ok(reply(StatusCode::OK, JSON, Body::Whole("{}".into())))
         }
-        ("/v1/execute", &Method::POST) => execute(service, call).await,
-        ("/v1/batch", &Method::POST) => run_batch(service, call).await,
-        ("/v2/pipeline" | "/v3/pipeline", &Method::POST) => pipeline(service, call).await,
-        ("/v3/cursor", &Method::POST) => cursor(service, call).await,
+        ("/v1/execute", &Method::POST) => execute(api, call).await,
+        ("/v1/batch", &Method::POST) => run_batch(api, call).await,
+        ("/v2/pipeline" | "/v3/pipeline", &Method::POST) => pipeline(api, call).await,
+        ("/v3/cursor", &Method::POST) => cursor(api, call).await,
         _ => Err(Refusal::new(
             StatusCode::METHOD_NOT_ALLOWED,
             "method not allowed",
@@ -70,12 +86,12 @@ pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Bod
 ///
 /// This precedes the search for the stream, so a refused request leaves its stream and baton as they were.
 async fn read<T: Send + 'static>(
-    service: &Service,
+    api: &Hrana,
     call: &mut Call,
     read: fn(&mut Reader<'_>) -> Result<T, json::Error>,
 ) -> Result<(T, (Footprint, Arc<Reservation>)), Refusal> {
-    let body = service.read_body(call.upload.take()).await?;
-    let memory = Footprint::of_request(&service.memory, body.bytes.len());
+    let body = api.context.read_body(call.upload.take()).await?;
+    let memory = Footprint::of_request(&api.context.memory, body.bytes.len());
     let bytes = body.bytes;
     let parsed = json::parse_aside(bytes.len(), move || Reader::parse(&bytes, memory, read));
     let (read, memory) = parsed.await?.map_err(|error| match error {
@@ -87,13 +103,13 @@ async fn read<T: Send + 'static>(
 
 /// Returns the stream that a baton identifies, or a new one. `first` is the first statement to run.
 async fn resume(
-    service: &Service,
+    api: &Hrana,
     call: &Call,
     baton: Option<&str>,
     first: Option<&Text>,
 ) -> Result<Stream, Refusal> {
     let (database, permit, attempt) = (&call.database, &call.permit, call.attempt.clone());
-    let found = baton.map(|baton| service.streams.take(baton, database, permit));
+    let found = baton.map(|baton| api.streams.take(baton, database, permit));
     let lost = match found.transpose()? {
         Some(Found::Waiting(mut stream)) => {
             stream.extent = permit.rights().access_level();
@@ -114,7 +130,7 @@ async fn resume(
         _ if is_replay => true,
         Loss::Nothing | Loss::Counts => true,
         // Lost settings are reported once. A retry with the same baton gets a new stream.
-        Loss::Settings => baton.is_some_and(|baton| service.streams.mark_notified(baton)),
+        Loss::Settings => baton.is_some_and(|baton| api.streams.mark_notified(baton)),
         // Statements meant for the lost transaction must not run outside it. Only a rollback or the next BEGIN is accepted.
         Loss::Transaction => first.is_some_and(|it| baton::rolls_back(it) || is_begin(it)),
     };
@@ -122,8 +138,9 @@ async fn resume(
         let message = "The stream has expired due to inactivity, a leader change, a failure of the SQL engine or a permission change; its transaction and settings are lost";
         return Err(Refusal::bad_request(message).with_code("STREAM_EXPIRED"));
     }
-    service.streams.check_capacity()?;
-    let opened = service
+    api.streams.check_capacity()?;
+    let opened = api
+        .context
         .node
         .open_for(permit, database, ReadConsistency::Newest);
     let mut session = RetryGuard::new(opened.await?, attempt);
@@ -131,10 +148,10 @@ async fn resume(
     if lost == Loss::Transaction && !is_replay && first.is_some_and(baton::rolls_back) {
         session.control("BEGIN").await?;
     }
-    let sender = service.lost_pragmas.sender(database, permit, &call.headers);
-    let mut foreign_keys = ForeignKeys::new(&service.lost_pragmas, sender);
+    let sender = api.lost_pragmas.sender(database, permit, &call.headers);
+    let mut foreign_keys = ForeignKeys::new(&api.lost_pragmas, sender);
     foreign_keys.begin_request(&call.headers);
-    let mut stream = Stream::new(database.clone(), session, foreign_keys, &service.memory);
+    let mut stream = Stream::new(database.clone(), session, foreign_keys, &api.context.memory);
     stream.extent = permit.rights().access_level();
     if is_replay
         && baton.is_some_and(|it| lost == Loss::Settings || it.starts_with(baton::HAS_SETTINGS))
@@ -145,18 +162,18 @@ async fn resume(
     Ok(stream)
 }
 
-async fn pipeline(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
-    let (pipeline, held) = read(service, &mut call, parse::pipeline).await?;
+async fn pipeline(api: &Hrana, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let (pipeline, held) = read(api, &mut call, parse::pipeline).await?;
     // Storing SQL cannot be refused later, because the steps that use it have been validated by then.
-    let mut stored = Footprint::new(&service.memory, Purpose::Prepared);
+    let mut stored = Footprint::new(&api.context.memory, Purpose::Prepared);
     stored.grow(validation::stored_bytes(&pipeline.requests))?;
-    let mut stream = resume(service, &call, pipeline.baton.as_deref(), pipeline.first()).await?;
+    let mut stream = resume(api, &call, pipeline.baton.as_deref(), pipeline.first()).await?;
     stream.validator().pipeline(&pipeline.requests)?;
     stream.has_durations = call.route == "/v3/pipeline";
     let statements = pipeline.requests.iter().flat_map(Request::statements);
     stream.set_options(&call.headers, statements);
-    let streams = Arc::clone(&service.streams);
-    let body = body::produce(&service.memory, move |mut out| async move {
+    let streams = Arc::clone(&api.streams);
+    let body = body::produce(&api.context.memory, move |mut out| async move {
         out.push(r#"{"results":["#);
         let (mut is_open, mut has_asked_state, mut is_lost) = (true, false, false);
         for (nth, request) in pipeline.requests.into_iter().enumerate() {
@@ -204,17 +221,17 @@ async fn pipeline(service: &Service, mut call: Call) -> Result<Response<Body>, R
     Ok(reply(StatusCode::OK, JSON, body.await?))
 }
 
-async fn cursor(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
-    let (cursor, held) = read(service, &mut call, parse::cursor).await?;
+async fn cursor(api: &Hrana, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let (cursor, held) = read(api, &mut call, parse::cursor).await?;
     let first = cursor.batch.first();
-    let mut stream = resume(service, &call, cursor.baton.as_deref(), first).await?;
+    let mut stream = resume(api, &call, cursor.baton.as_deref(), first).await?;
     stream.validator().batch(&cursor.batch)?;
     let statements = cursor.batch.texts().filter_map(|text| text.sql.as_deref());
     stream.set_options(&call.headers, statements);
-    let streams = Arc::clone(&service.streams);
+    let streams = Arc::clone(&api.streams);
     // A cursor sends the baton first, so the loss has to be predicted unless the response is short.
     let mut baton = stream.baton(stream.loss_after(&cursor.batch))?;
-    let body = body::produce(&service.memory, move |mut out| async move {
+    let body = body::produce(&api.context.memory, move |mut out| async move {
         writeln!(out, r#"{{"baton":"{baton}","base_url":null}}"#);
         let written = batch::write_lines(&mut stream, &cursor.batch, &mut out).await;
         written.map_err(|refusal| stream.abort(refusal))?;
@@ -234,10 +251,10 @@ async fn cursor(service: &Service, mut call: Call) -> Result<Response<Body>, Ref
 }
 
 /// Version 1 responds with one result, and has no streams.
-async fn execute(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
-    let (stmt, held) = read(service, &mut call, parse::single).await?;
-    let mut stream = resume(service, &call, None, None).await?;
-    let body = body::produce(&service.memory, move |mut out| async move {
+async fn execute(api: &Hrana, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let (stmt, held) = read(api, &mut call, parse::single).await?;
+    let mut stream = resume(api, &call, None, None).await?;
+    let body = body::produce(&api.context.memory, move |mut out| async move {
         out.push(r#"{"result":"#);
         stream.execute(&stmt, &mut out).await?;
         drop(held);
@@ -247,11 +264,11 @@ async fn execute(service: &Service, mut call: Call) -> Result<Response<Body>, Re
     Ok(reply(StatusCode::OK, JSON, body.await?))
 }
 
-async fn run_batch(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
-    let (cursor, held) = read(service, &mut call, parse::cursor).await?;
-    let mut stream = resume(service, &call, None, None).await?;
+async fn run_batch(api: &Hrana, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let (cursor, held) = read(api, &mut call, parse::cursor).await?;
+    let mut stream = resume(api, &call, None, None).await?;
     stream.validator().batch(&cursor.batch)?;
-    let body = body::produce(&service.memory, move |mut out| async move {
+    let body = body::produce(&api.context.memory, move |mut out| async move {
         out.push(r#"{"result":"#);
         let written = batch::write(&mut stream, &cursor.batch, &mut out).await;
         written.map_err(|error| stream.abort(error.into()))?;

@@ -4,7 +4,7 @@ pub(crate) mod discard_rows;
 pub(crate) mod erased;
 pub(crate) mod report;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::discard_rows::DiscardRows;
-use self::report::{Protection, Report, StatementStats};
+use self::report::{AttachedActivity, Protection, Report, StatementStats};
 use crate::access::permit::Permit;
 use crate::access::{AccessLevel, Credentials, Forwarded, Rights};
 use crate::body::Output;
@@ -307,8 +307,8 @@ pub trait Node: Send + Sync + 'static {
     }
 
     /// Returns the version with which each other member last connected. By default none is known.
-    fn peer_versions(&self) -> std::collections::BTreeMap<u64, String> {
-        std::collections::BTreeMap::new()
+    fn peer_versions(&self) -> BTreeMap<u64, String> {
+        BTreeMap::new()
     }
 
     /// Returns the state of the continuous backup and the node's missing settings. By default there are neither.
@@ -335,8 +335,8 @@ pub trait Node: Send + Sync + 'static {
 
     /// Returns the statements and transactions that may use attached databases. [`statements`](Self::statements) and
     /// the report must omit them. By default there are none.
-    fn attached_activity(&self) -> crate::AttachedActivity {
-        crate::AttachedActivity::default()
+    fn attached_activity(&self) -> AttachedActivity {
+        AttachedActivity::default()
     }
 
     /// Rolls back one of the reported [transactions](Report::transactions). Its client receives

@@ -38,7 +38,7 @@ impl ChangeCount {
 
 /// The latest count for each database and sender, newest first. An `LruCache` would need more code, for its key.
 #[derive(Default)]
-pub(crate) struct ChangeCounts(Mutex<VecDeque<(String, Permit, ChangeCount)>>);
+pub(super) struct ChangeCounts(Mutex<VecDeque<(String, Permit, ChangeCount)>>);
 
 impl ChangeCounts {
     pub(super) fn get(&self, database: &str, permit: &Permit) -> ChangeCount {

@@ -6,14 +6,14 @@ use hyper::header::CONTENT_TYPE;
 use hyper::{Response, StatusCode};
 use serde_json::{Map, Value, json};
 
-use super::{API_VERSION, DEFAULT_TIMEOUT, timestamps};
+use super::{API_VERSION, DEFAULT_TIMEOUT, Rqlite, timestamps};
 use crate::access::Rights;
 use crate::body::{Body, reply};
+use crate::call::{Call, Context};
 use crate::forward::members::{self, Member};
 use crate::node::{Leader, Role, Status};
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
-use crate::service::{Call, Service};
 
 /// Default timeout for probing a member. Clients request the member list before they connect.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -37,16 +37,16 @@ fn described(member: &Member) -> Value {
     node
 }
 
-async fn members(service: &Service, parameters: &QueryString) -> Result<Vec<Member>, Refusal> {
+async fn members(context: &Context, parameters: &QueryString) -> Result<Vec<Member>, Refusal> {
     let timeout = parameters.timeout(PROBE_TIMEOUT)?;
-    Ok(members::probe(&service.node, |_| true, timeout).await)
+    Ok(members::probe(&context.node, |_| true, timeout).await)
 }
 
 pub(super) async fn nodes(
-    service: &Service,
+    context: &Context,
     parameters: &QueryString,
 ) -> Result<Response<Body>, Refusal> {
-    let members = members(service, parameters).await?;
+    let members = members(context, parameters).await?;
     let wanted = |member: &&Member| member.role == Role::Voter || parameters.has("nonvoters");
     let members = members.iter().filter(wanted);
     let nodes = if parameters.get("ver") == Some("2") {
@@ -59,10 +59,10 @@ pub(super) async fn nodes(
 }
 
 pub(super) async fn leader(
-    service: &Service,
+    context: &Context,
     parameters: &QueryString,
 ) -> Result<Response<Body>, Refusal> {
-    let members = members(service, parameters).await?;
+    let members = members(context, parameters).await?;
     let leader = members.iter().find(|member| member.leads);
     let leader = leader.ok_or_else(Refusal::no_leader)?;
     Ok(reply::json(described(leader).to_string()))
@@ -79,29 +79,29 @@ fn named(body: &[u8]) -> Result<u64, Refusal> {
     })
 }
 
-pub(super) async fn remove(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
-    let member = named(&service.read_small_body(call.upload).await?.bytes)?;
+pub(super) async fn remove(context: &Context, call: Call) -> Result<Response<Body>, Refusal> {
+    let member = named(&context.read_small_body(call.upload).await?.bytes)?;
     match call.parameters.has("force") {
-        true => service.node.force_remove(member).await?,
-        false => service.node.remove(member).await?,
+        true => context.node.force_remove(member).await?,
+        false => context.node.remove(member).await?,
     }
     Ok(reply::empty(StatusCode::OK))
 }
 
-pub(super) async fn step_down(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
+pub(super) async fn step_down(context: &Context, call: Call) -> Result<Response<Body>, Refusal> {
     let is_json = call
         .headers
         .get(CONTENT_TYPE)
         .is_some_and(|kind| kind.as_bytes().starts_with(b"application/json"));
-    let body = service.read_small_body(call.upload).await?.bytes;
+    let body = context.read_small_body(call.upload).await?.bytes;
     let to = (is_json && !body.is_empty())
         .then(|| named(&body))
         .transpose()?;
     let timeout = call.parameters.timeout(DEFAULT_TIMEOUT)?;
     let moved = tokio::time::timeout(timeout, async {
-        service.node.transfer(to).await?;
+        context.node.transfer(to).await?;
         if call.parameters.has("wait") {
-            service
+            context
                 .node
                 .leader(|leader| matches!(leader, Leader::At(_)))
                 .await;
@@ -114,10 +114,11 @@ pub(super) async fn step_down(service: &Service, call: Call) -> Result<Response<
     Ok(reply::empty(StatusCode::OK))
 }
 
-pub(super) async fn status(service: &Service, call: &Call) -> Result<Response<Body>, Refusal> {
-    let rights = service.node.anonymous_rights(&call.database);
+pub(super) async fn status(api: &Rqlite, call: &Call) -> Result<Response<Body>, Refusal> {
+    let node = &api.context.node;
+    let rights = node.anonymous_rights(&call.database);
     let is_open = rights.await == Rights::ALL;
-    let mut status = status_json(&service.node.status(), service.queue.written(), is_open);
+    let mut status = status_json(&node.status(), api.queue.written(), is_open);
     if let Some(key) = call.parameters.get("key") {
         let pointer = format!("/{}", key.replace('.', "/"));
         status = status

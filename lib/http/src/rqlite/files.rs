@@ -19,13 +19,13 @@ use super::script::Script;
 use crate::access;
 use crate::body::reply::{self, reply};
 use crate::body::{self, Body, Output};
+use crate::call::{Call, Context};
 use crate::failure::Failure;
 use crate::memory::Footprint;
 use crate::node::{Chunks, ReadConsistency};
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::route::{self, Target};
-use crate::service::{Call, Service};
 
 /// The form of a script's result.
 const FORM: Form = Form {
@@ -142,7 +142,7 @@ pub(crate) fn rewrite_dump<B>(
     Ok(())
 }
 
-pub(super) async fn backup(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
+pub(super) async fn backup(context: &Context, call: Call) -> Result<Response<Body>, Refusal> {
     let parameters = &call.parameters;
     let format = parameters.get("fmt").unwrap_or_default().to_lowercase();
     let reads = if parameters.has("noleader") {
@@ -150,7 +150,7 @@ pub(super) async fn backup(service: &Service, call: Call) -> Result<Response<Bod
     } else {
         ReadConsistency::Newest
     };
-    let node = Arc::clone(&service.node);
+    let node = Arc::clone(&context.node);
     let database = call.database.clone();
     let is_sql = format == "sql";
     if !matches!(&*format, "" | "binary" | "delete" | "sql") || (is_sql && parameters.has("vacuum"))
@@ -163,7 +163,7 @@ pub(super) async fn backup(service: &Service, call: Call) -> Result<Response<Bod
             tables.map(|tables| tables.split(',').map(str::to_owned).collect());
         let must_exist = parameters.has("must_exist") && database != route::DEFAULT;
         let mut session = node.open_for(&call.permit, &database, reads).await?;
-        let body = body::produce(&service.memory, move |mut out| async move {
+        let body = body::produce(&context.memory, move |mut out| async move {
             let has_schema = dump::write(&mut session, tables.as_deref(), &mut out).await?;
             if must_exist && !has_schema {
                 // A session treats a missing database as empty, but an export reports it.
@@ -176,7 +176,7 @@ pub(super) async fn backup(service: &Service, call: Call) -> Result<Response<Bod
     let compress = parameters.has("compress");
     let headers = Arc::new(BackupHeaders::default());
     let reported = Arc::clone(&headers);
-    let body = body::produce(&service.memory, move |out| async move {
+    let body = body::produce(&context.memory, move |out| async move {
         let mut parts = BackupWriter {
             out,
             compressed: compress.then(|| GzEncoder::new(Vec::new(), Compression::fast())),
@@ -201,12 +201,12 @@ pub(super) async fn backup(service: &Service, call: Call) -> Result<Response<Bod
 }
 
 /// Handles `/db/load`. An SQLite file replaces the database, and SQL is executed.
-pub(super) async fn load(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
+pub(super) async fn load(context: &Context, mut call: Call) -> Result<Response<Body>, Refusal> {
     if call.upload.begins_with(MAGIC).await? {
         if !call.rights.replace {
             return Err(access::unauthorized());
         }
-        service
+        context
             .node
             .import_for(&call.database, &mut call.upload, call.user)
             .await?;
@@ -214,8 +214,8 @@ pub(super) async fn load(service: &Service, mut call: Call) -> Result<Response<B
     }
     let begun = Instant::now();
     // The script is streamed, so its total length is not limited.
-    let held = service.body_budget.reserve(0)?;
-    let session = service
+    let held = context.body_budget.reserve(0)?;
+    let session = context
         .node
         .open_for(&call.permit, &call.database, ReadConsistency::Newest)
         .await?;
@@ -227,11 +227,11 @@ pub(super) async fn load(service: &Service, mut call: Call) -> Result<Response<B
     .run(
         &mut call.upload,
         held,
-        Footprint::of_request(&service.memory, 0),
+        Footprint::of_request(&context.memory, 0),
     )
     .await?;
     let took = call.parameters.has("timings").then(|| begun.elapsed());
-    let body = body::produce(&service.memory, async move |mut out| {
+    let body = body::produce(&context.memory, async move |mut out| {
         out.push(r#"{"results":["#);
         let outcome = ran
             .as_ref()
@@ -245,11 +245,11 @@ pub(super) async fn load(service: &Service, mut call: Call) -> Result<Response<B
 }
 
 /// Handles `/boot`, which accepts only an SQLite file.
-pub(super) async fn boot(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
+pub(super) async fn boot(context: &Context, mut call: Call) -> Result<Response<Body>, Refusal> {
     if !call.upload.begins_with(MAGIC).await? {
         return Err(Refusal::bad_request("invalid SQLite data"));
     }
-    service
+    context
         .node
         .import_for(&call.database, &mut call.upload, call.user)
         .await?;

@@ -12,7 +12,7 @@ mod dump;
 mod failure;
 mod files;
 pub(crate) mod foreign_keys;
-mod queue;
+pub(crate) mod queue;
 mod request;
 mod result;
 mod run;
@@ -21,20 +21,19 @@ mod state;
 mod timestamps;
 mod values;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ferrolite_memory::Account;
 use hyper::header::{CONTENT_TYPE, HeaderName};
 use hyper::{Method, Response, StatusCode};
 
-pub(crate) use self::change_count::ChangeCounts;
 pub(crate) use self::failure::unknown_outcome;
 pub(crate) use self::files::rewrite_dump;
-pub(crate) use self::queue::Queue;
 
-use self::change_count::ChangeCount;
+use self::change_count::{ChangeCount, ChangeCounts};
 use self::foreign_keys::ForeignKeys;
+use self::queue::{BatchWriter, Queue};
 use self::request::Statements;
 use self::result::{Form, Kind};
 use self::run::RequestOptions;
@@ -42,12 +41,12 @@ use crate::access::AccessLevel;
 use crate::body::reply::{self, reply};
 use crate::body::upload::BufferedBody;
 use crate::body::{self, Body};
+use crate::call::{Call, Context};
 use crate::execution::retry_guard::RetryGuard;
 use crate::json::{self, Long};
 use crate::node::ReadConsistency;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
-use crate::service::{Call, Service};
 
 /// The rqlite version whose API is implemented.
 pub(crate) const API_VERSION: &str = "v10.2.7";
@@ -56,29 +55,47 @@ pub(crate) const VERSION: HeaderName = HeaderName::from_static("x-rqlite-version
 /// Default for the `timeout` parameter.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The state that outlives a request.
+pub(crate) struct Rqlite {
+    context: Arc<Context>,
+    pub(crate) queue: Queue,
+    change_counts: Arc<ChangeCounts>,
+}
+
+impl Rqlite {
+    pub(crate) fn new(context: Arc<Context>, writer: Weak<dyn BatchWriter>) -> Self {
+        Self {
+            context,
+            queue: Queue::new(writer),
+            change_counts: Arc::default(),
+        }
+    }
+}
+
 /// Handles an rqlite request.
-pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(api: &Rqlite, call: Call) -> Result<Response<Body>, Refusal> {
+    let context = &api.context;
     match (call.route, &call.method) {
         ("/db/execute", &Method::POST) if call.parameters.has("queue") => {
-            queue::enqueue(service, call).await
+            queue::enqueue(api, call).await
         }
-        ("/db/execute", &Method::POST) => statements(service, call, Kind::Execute).await,
-        ("/db/query", &Method::GET | &Method::POST) => statements(service, call, Kind::Query).await,
-        ("/db/request", &Method::POST) => statements(service, call, Kind::Request).await,
-        ("/db/sql", &Method::GET | &Method::POST) => rewritten(service, call).await,
-        ("/db/backup", &Method::GET) => files::backup(service, call).await,
-        ("/db/load", &Method::POST) => files::load(service, call).await,
-        ("/boot", &Method::POST) => files::boot(service, call).await,
+        ("/db/execute", &Method::POST) => statements(api, call, Kind::Execute).await,
+        ("/db/query", &Method::GET | &Method::POST) => statements(api, call, Kind::Query).await,
+        ("/db/request", &Method::POST) => statements(api, call, Kind::Request).await,
+        ("/db/sql", &Method::GET | &Method::POST) => rewritten(context, call).await,
+        ("/db/backup", &Method::GET) => files::backup(context, call).await,
+        ("/db/load", &Method::POST) => files::load(context, call).await,
+        ("/boot", &Method::POST) => files::boot(context, call).await,
         // A node takes snapshots automatically, so there is nothing to do.
         ("/snapshot", &Method::POST) => Ok(reply::empty(StatusCode::NO_CONTENT)),
         ("/reap", &Method::POST) => Ok(reply::json(
             r#"{"snapshots_reaped":0,"wals_checkpointed":0}"#,
         )),
-        ("/remove", &Method::DELETE) => cluster::remove(service, call).await,
-        ("/leader", &Method::GET) => cluster::leader(service, &call.parameters).await,
-        ("/leader", &Method::POST) => cluster::step_down(service, call).await,
-        ("/nodes", &Method::GET) => cluster::nodes(service, &call.parameters).await,
-        ("/status", &Method::GET) => cluster::status(service, &call).await,
+        ("/remove", &Method::DELETE) => cluster::remove(context, call).await,
+        ("/leader", &Method::GET) => cluster::leader(context, &call.parameters).await,
+        ("/leader", &Method::POST) => cluster::step_down(context, call).await,
+        ("/nodes", &Method::GET) => cluster::nodes(context, &call.parameters).await,
+        ("/status", &Method::GET) => cluster::status(api, &call).await,
         _ => Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "")),
     }
 }
@@ -92,13 +109,10 @@ pub(crate) fn is_follower_read(route: &str, method: &Method, parameters: &QueryS
 }
 
 /// Serves a linearizable read on a follower. After a refusal, the request can be forwarded to the leader.
-pub(crate) async fn follower_read(
-    service: &Service,
-    call: Call,
-) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn follower_read(api: &Rqlite, call: Call) -> Result<Response<Body>, Refusal> {
     let mut options = RequestOptions::new(&call, Kind::Query)?;
     options.is_follower_read = true;
-    run_statements(service, call, options).await
+    run_statements(api, call, options).await
 }
 
 /// Whether the body of a request has only statements that cannot change a database.
@@ -106,24 +120,24 @@ pub(crate) fn only_reads(body: &BufferedBody, account: &Account) -> bool {
     Statements::parse(body, account).is_ok_and(|statements| !run::may_write(&statements))
 }
 
-async fn read_statements(service: &Service, call: &mut Call) -> Result<Statements, Refusal> {
+async fn read_statements(context: &Context, call: &mut Call) -> Result<Statements, Refusal> {
     let upload = call.upload.take();
     if call.method == Method::GET {
         let query = call.parameters.get("q").filter(|sql| !sql.is_empty());
         let query = query.ok_or_else(|| Refusal::bad_request("query parameter not set"))?;
-        return Statements::plain(query, None, &service.memory);
+        return Statements::plain(query, None, &context.memory);
     }
     let kind = call.headers.get(CONTENT_TYPE).map(|kind| kind.as_bytes());
     let is_text =
         kind.is_some_and(|kind| kind.starts_with(b"text/plain")) && call.route != "/db/request";
-    let body = service.read_body(upload).await?;
+    let body = context.read_body(upload).await?;
     if !is_text {
-        let (bytes, account) = (body.bytes.len(), service.memory.clone());
+        let (bytes, account) = (body.bytes.len(), context.memory.clone());
         return json::parse_aside(bytes, move || Statements::parse(&body, &account)).await?;
     }
     let sql = std::str::from_utf8(&body.bytes)
         .map_err(|_| Refusal::bad_request("request body is not valid UTF-8"))?;
-    Statements::plain(sql, Some(body.held), &service.memory)
+    Statements::plain(sql, Some(body.held), &context.memory)
 }
 
 impl RequestOptions {
@@ -171,13 +185,13 @@ fn reads(parameters: &QueryString, is_follower_read: bool) -> Result<ReadConsist
     })
 }
 
-async fn statements(service: &Service, call: Call, kind: Kind) -> Result<Response<Body>, Refusal> {
+async fn statements(api: &Rqlite, call: Call, kind: Kind) -> Result<Response<Body>, Refusal> {
     let options = RequestOptions::new(&call, kind)?;
-    run_statements(service, call, options).await
+    run_statements(api, call, options).await
 }
 
 async fn run_statements(
-    service: &Service,
+    api: &Rqlite,
     mut call: Call,
     options: RequestOptions,
 ) -> Result<Response<Body>, Refusal> {
@@ -187,14 +201,14 @@ async fn run_statements(
         ReadConsistency::Newest
     };
     let wants_index = call.parameters.has("raft_index");
-    let node = wants_index.then(|| Arc::clone(&service.node));
-    let statements = read_statements(service, &mut call).await?;
+    let node = wants_index.then(|| Arc::clone(&api.context.node));
+    let statements = read_statements(&api.context, &mut call).await?;
     let (database, permit) = (call.database, call.permit);
-    let session = service.node.open_for(&permit, &database, reads).await?;
+    let session = api.context.node.open_for(&permit, &database, reads).await?;
     let mut session = RetryGuard::new(session, call.attempt);
     let left = foreign_keys::left_by(&statements, options.wrapping(), options.foreign_keys);
-    let counts = Arc::clone(&service.change_counts);
-    let body = body::produce(&service.memory, move |mut out| async move {
+    let counts = Arc::clone(&api.change_counts);
+    let body = body::produce(&api.context.memory, move |mut out| async move {
         let before = match options.form.kind {
             Kind::Query => ChangeCount::default(),
             Kind::Execute | Kind::Request => counts.get(&database, &permit),
@@ -217,9 +231,9 @@ async fn run_statements(
 }
 
 /// Handles `/db/sql`. Statements are returned unchanged: each runs only once, so none needs rewriting.
-async fn rewritten(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
-    let statements = read_statements(service, &mut call).await?;
-    let body = body::produce(&service.memory, move |mut out| async move {
+async fn rewritten(context: &Context, mut call: Call) -> Result<Response<Body>, Refusal> {
+    let statements = read_statements(context, &mut call).await?;
+    let body = body::produce(&context.memory, move |mut out| async move {
         out.push(r#"{"results":["#);
         for (nth, sql_request) in statements.iter().enumerate() {
             out.separate(nth);

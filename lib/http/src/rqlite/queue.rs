@@ -7,12 +7,13 @@
 //! A batch is one transaction, and is sent again only if it certainly has not committed. If its requests cannot share a transaction, each is
 //! written on its own.
 
-mod outcome;
+pub(crate) mod outcome;
 
 use std::pin::pin;
 use std::sync::Weak;
 use std::time::{Duration, SystemTime};
 
+use ferrolite_memory::Account;
 use ferrolite_sql_text::lexer::tokens;
 use ferrolite_sql_text::statements;
 use ferrolite_wire::ErrorCode;
@@ -27,18 +28,18 @@ use super::foreign_keys::{self, ForeignKeys};
 use super::request::{self, SqlRequest, Statements};
 use super::run::Queued;
 use super::state::{State, Wrapping};
-use super::{DEFAULT_TIMEOUT, failure, read_statements};
+use super::{DEFAULT_TIMEOUT, Rqlite, failure, read_statements};
 use crate::access::Rights;
 use crate::access::permit::Permit;
 use crate::body::reply::{self, reply};
 use crate::body::{self, Body, CHUNK_BYTES};
+use crate::call::Call;
 use crate::execution::sql;
 use crate::headers::FORWARDED;
 use crate::memory::Footprint;
 use crate::node::{Chunks, Leader};
 use crate::refusal::Refusal;
-use crate::service::{Call, QueuedRequest, Resolved, Service};
-use crate::task::boxed;
+use crate::task::{Boxed, boxed};
 
 /// A batch is closed once it has this many statements.
 const BATCH_STATEMENTS: usize = 128;
@@ -78,6 +79,21 @@ struct Origin {
     transaction: bool,
 }
 
+/// The request to `/db/execute` that writes a batch.
+pub(crate) struct BatchRequest<'a> {
+    pub(crate) database: &'a str,
+    pub(crate) permit: Permit,
+    pub(crate) query: &'static str,
+    pub(crate) headers: HeaderMap,
+    pub(crate) json: String,
+}
+
+/// The queue's way to the leader.
+pub(crate) trait BatchWriter: Send + Sync {
+    /// The batch has had no effect if this fails with status 503.
+    fn write<'a>(&'a self, request: BatchRequest<'a>) -> Boxed<'a, Result<Outcome, Refusal>>;
+}
+
 /// See the [module](self).
 pub(crate) struct Queue {
     items: mpsc::Sender<Item>,
@@ -96,20 +112,20 @@ struct Tail {
 }
 
 struct Start {
-    service: Weak<Service>,
+    writer: Weak<dyn BatchWriter>,
     items: mpsc::Receiver<Item>,
     written: watch::Sender<u64>,
 }
 
 impl Queue {
-    pub(crate) fn new(service: Weak<Service>) -> Self {
+    pub(crate) fn new(writer: Weak<dyn BatchWriter>) -> Self {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let now = now.unwrap_or_default().as_nanos();
         let now = u64::try_from(now).unwrap_or_default();
         let (items, waiting) = mpsc::channel(MAX_QUEUED);
         let (written, last_written) = watch::channel(0);
         let start = Start {
-            service,
+            writer,
             items: waiting,
             written,
         };
@@ -165,13 +181,13 @@ impl Queue {
 
     async fn push(
         &self,
-        service: &Service,
+        account: &Account,
         origin: Origin,
         statements: Statements,
         is_alone: bool,
         failed: oneshot::Sender<Failed>,
     ) -> Result<u64, Refusal> {
-        let mut memory = Footprint::of_request(&service.memory, statements.bytes());
+        let mut memory = Footprint::of_request(account, statements.bytes());
         let authorization_bytes = origin.authorization.as_ref().map_or(0, HeaderValue::len);
         memory.admit(size_of::<Item>() + authorization_bytes + statements.json_bytes())?;
         memory.settle(0);
@@ -183,7 +199,7 @@ impl Queue {
             return Err(Refusal::shutting_down());
         }
         if let Some(start) = tail.start.take() {
-            spawn_writer(start);
+            tokio::spawn(boxed(write_all(start)));
         }
         tail.number += 1;
         slot.send(Item {
@@ -198,11 +214,11 @@ impl Queue {
     }
 }
 
-pub(super) async fn enqueue(service: &Service, mut call: Call) -> Result<Response<Body>, Refusal> {
+pub(super) async fn enqueue(api: &Rqlite, mut call: Call) -> Result<Response<Body>, Refusal> {
     let timeout = call.parameters.timeout(DEFAULT_TIMEOUT)?;
     let wait = call.parameters.has("wait");
     if !call.parameters.has("noleader") {
-        let known = service.node.leader(|leader| leader != Leader::Unknown);
+        let known = api.context.node.leader(|leader| leader != Leader::Unknown);
         let known = tokio::time::timeout(timeout, known).await;
         known.map_err(|_| Refusal::no_leader())?;
     }
@@ -213,7 +229,7 @@ pub(super) async fn enqueue(service: &Service, mut call: Call) -> Result<Respons
         foreign_keys: ForeignKeys::of(&call.headers),
         transaction: call.parameters.has("transaction"),
     };
-    let mut statements = match read_statements(service, &mut call).await {
+    let mut statements = match read_statements(&api.context, &mut call).await {
         // An empty request with `wait` waits for the earlier requests.
         Err(refusal) if wait && refusal.message == request::NO_STATEMENTS => Statements::default(),
         statements => statements?,
@@ -240,18 +256,18 @@ pub(super) async fn enqueue(service: &Service, mut call: Call) -> Result<Respons
         state.is_stateful || origin.transaction || !statements.distinct_sql().all(sql::only_writes);
     let results = statements.nonempty().count();
     let (failed, mut failure) = oneshot::channel();
-    let pushed = service
+    let pushed = api
         .queue
-        .push(service, origin, statements, is_alone, failed);
+        .push(&api.context.memory, origin, statements, is_alone, failed);
     let number = pushed.await?;
     if wait {
-        let written = tokio::time::timeout(timeout, service.queue.reach(number)).await;
+        let written = tokio::time::timeout(timeout, api.queue.reach(number)).await;
         written.map_err(|_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "queue wait timeout"))?;
         // The queue also moves past writes that it has discarded.
         call.permit.check(Rights::WRITE).await?;
     }
     let failure = failure.try_recv().ok().filter(|_| wait);
-    let body = body::produce(&service.memory, move |mut out| async move {
+    let body = body::produce(&api.context.memory, move |mut out| async move {
         match failure {
             None => out.push(r#"{"results":[]"#),
             Some(Failed::Whole(error)) => failure::respond(results, &error, true, &mut out).await?,
@@ -321,21 +337,16 @@ pub(super) fn contents(call: &Call) -> Option<Queued> {
     }
 }
 
-/// The writer's future contains that of a request, so no `async fn` of a request can name it.
-fn spawn_writer(start: Start) {
-    tokio::spawn(boxed(write_all(start)));
-}
-
 /// Writes batches until the queue is dropped.
 async fn write_all(mut start: Start) {
     let mut ahead = None;
     while let Some(batch) = gather(&mut ahead, &mut start.items).await {
         let last = batch.last().map_or(0, |it| it.number);
-        match write(&start.service, &batch).await {
+        match write(&start.writer, &batch).await {
             Ok(outcome) if outcome.error.is_some() && batch.len() > 1 => {
                 drop(outcome);
                 for item in batch {
-                    let written = write(&start.service, std::slice::from_ref(&item)).await;
+                    let written = write(&start.writer, std::slice::from_ref(&item)).await;
                     report(written, vec![item]);
                 }
             }
@@ -387,7 +398,7 @@ fn report(written: Result<Outcome, Refusal>, batch: Vec<Item>) {
 }
 
 /// Writes a batch, and retries it after errors that may pass. Errors of individual statements do not fail it.
-async fn write(service: &Weak<Service>, batch: &[Item]) -> Result<Outcome, Refusal> {
+async fn write(writer: &Weak<dyn BatchWriter>, batch: &[Item]) -> Result<Outcome, Refusal> {
     let is_empty = batch.iter().all(|it| it.statements.iter().next().is_none());
     let Some(Item { origin, .. }) = batch.first().filter(|_| !is_empty) else {
         return Ok(Outcome::default());
@@ -395,10 +406,10 @@ async fn write(service: &Weak<Service>, batch: &[Item]) -> Result<Outcome, Refus
     let mut memory_retries = 0..MEMORY_RETRIES;
     loop {
         let written = {
-            let service = service.upgrade().ok_or_else(Refusal::shutting_down)?;
+            let writer = writer.upgrade().ok_or_else(Refusal::shutting_down)?;
             // The sender may have lost write access since the batch was queued.
             origin.permit.check(Rights::WRITE).await?;
-            let writing = pin!(attempt(&service, origin, batch));
+            let writing = pin!(attempt(&*writer, origin, batch));
             origin.permit.during(Rights::WRITE, writing).await
         };
         let refusal = match written {
@@ -417,8 +428,12 @@ async fn write(service: &Weak<Service>, batch: &[Item]) -> Result<Outcome, Refus
     }
 }
 
-/// Sends a batch to the leader. It has had no effect if this fails with status 503.
-async fn attempt(service: &Service, origin: &Origin, batch: &[Item]) -> Result<Outcome, Refusal> {
+/// Sends a batch to the leader.
+async fn attempt(
+    writer: &dyn BatchWriter,
+    origin: &Origin,
+    batch: &[Item],
+) -> Result<Outcome, Refusal> {
     let query = match batch {
         [_] if origin.transaction => "queued&transaction",
         [_] => "queued",
@@ -431,26 +446,12 @@ async fn attempt(service: &Service, origin: &Origin, batch: &[Item]) -> Result<O
     batch
         .iter()
         .for_each(|it| all.append(it.statements.clone()));
-    let mut request = QueuedRequest::new(
-        service,
-        &origin.database,
-        &origin.permit,
+    let request = BatchRequest {
+        database: &origin.database,
+        permit: origin.permit.with_rights(Rights::WRITE),
         query,
         headers,
-        all.to_json(),
-    )?;
-    let mut answer = request.send().await;
-    loop {
-        match async { Outcome::receive(answer?, &service.memory).await }.await {
-            Err(refusal) if refusal.is_lost() => {}
-            received => return received,
-        }
-        answer = match request.resolve().await {
-            Resolved::Committed(response) => Ok(response),
-            Resolved::NotCommitted => Err(Refusal::no_leader()),
-            Resolved::Unknown => Err(Refusal::internal(
-                "leadership lost: whether the request took effect is unknown",
-            )),
-        };
-    }
+        json: all.to_json(),
+    };
+    writer.write(request).await
 }

@@ -120,13 +120,13 @@ impl<N: Node> Server<N> {
 
     /// The number of requests that were accepted as queued writes, and have not been processed yet.
     pub fn queued_requests(&self) -> u64 {
-        self.inner.service.queue.pending()
+        self.inner.service.rqlite.queue.pending()
     }
 
     /// Refuses all further queued writes, including those of requests that are under way. Call this after giving up on
     /// [`end`](Self::end), so that nothing is acknowledged that will not be written.
     pub fn close_queue(&self) {
-        self.inner.service.queue.close();
+        self.inner.service.rqlite.queue.close();
     }
 
     /// Whether the [shutdown](Self::end) has begun. New connections then get status 503, and do not delay it.
@@ -140,8 +140,8 @@ impl<N: Node> Server<N> {
         self.inner.is_ending.send_replace(true);
         self.inner.service.relayed_feeds.end();
         self.inner.is_ending.closed().await;
-        self.inner.service.streams.close();
-        self.inner.service.queue.drain().await;
+        self.inner.service.hrana.streams.close();
+        self.inner.service.rqlite.queue.drain().await;
     }
 }
 
@@ -175,7 +175,7 @@ impl Inner {
         caller: Caller,
         reset: Arc<AtomicBool>,
     ) {
-        let limits = &self.service.options.limits;
+        let limits = &self.service.context.limits;
         let (admission, mut is_ending) = self.admit();
         let deliveries = Arc::new(Deliveries::new(reset));
         let has_heartbeats = Arc::new(AtomicBool::new(false));

@@ -42,7 +42,7 @@ impl Service {
             }
             _ => return answer,
         };
-        match self.node.leader(|_| true).await {
+        match self.context.node.leader(|_| true).await {
             Leader::At(leader) if !head.headers.contains_key(FORWARDED) => {
                 let request = Request::from_parts(head, Body::Whole(Bytes::new()));
                 self.forwarder.forward(leader, sender, request).await
@@ -61,7 +61,7 @@ impl Service {
         leader_timeout: Duration,
         head: &request::Parts,
     ) -> Result<Option<u64>, Refusal> {
-        let known = self.node.leader(|leader| leader != Leader::Unknown);
+        let known = self.context.node.leader(|leader| leader != Leader::Unknown);
         let known = tokio::time::timeout(leader_timeout, known).await;
         match known.unwrap_or(Leader::Unknown) {
             Leader::Here => Ok(None),
@@ -98,7 +98,7 @@ impl Service {
             };
             let answer = match leader {
                 Some(leader) if authorized.parameters.has("redirect") => {
-                    forward::redirect(&self.node, leader, &head, leader_timeout).await
+                    forward::redirect(&self.context.node, leader, &head, leader_timeout).await
                 }
                 _ => {
                     self.attempt(
@@ -115,7 +115,7 @@ impl Service {
             let mut answer = answer.map_err(|refusal| {
                 let only_reads = || {
                     matches!(head.method, Method::GET | Method::HEAD)
-                        || routing::only_reads(authorized.route, &body, &self.memory)
+                        || routing::only_reads(authorized.route, &body, &self.context.memory)
                 };
                 if refusal.is_lost() && only_reads() {
                     head.headers.insert(RESENT, HeaderValue::from_static("1"));
@@ -165,12 +165,12 @@ impl Service {
         losses: &mut Losses,
         ticketing: &mut Ticketing,
     ) -> Result<Response<Body>, Refusal> {
-        let pragmas = &self.lost_pragmas;
+        let pragmas = &self.hrana.lost_pragmas;
         let is_between_nodes = leader.is_some() || head.headers.contains_key(FORWARDED);
         let client = (is_between_nodes && route::is_hrana(authorized.route))
             .then(|| pragmas.sender(authorized.database, authorized.permit, &head.headers));
         let Some(leader) = leader else {
-            ticketing.apply(self.node.horizon(), &mut head.headers);
+            ticketing.apply(self.context.node.horizon(), &mut head.headers);
             if let Some(client) = client {
                 pragmas.receive(client, &mut head.headers);
             }
@@ -211,11 +211,11 @@ impl Service {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let Some(leader) = self.leader(left, &head).await? else {
-                let upload = Upload::new(body, self.options.limits.patience);
+                let upload = Upload::new(body, self.context.limits.patience);
                 return self.answer_here(authorized.call(head, upload)).await;
             };
             let refusal = if authorized.parameters.has("redirect") {
-                match forward::redirect(&self.node, leader, &head, leader_timeout).await {
+                match forward::redirect(&self.context.node, leader, &head, leader_timeout).await {
                     Ok(response) => return Ok(response),
                     Err(refusal) => refusal,
                 }
@@ -239,7 +239,7 @@ impl Service {
     /// Waits briefly for a leader other than the one that has just failed, which may also recover. `None` is this node.
     pub(super) async fn pause_after(&self, failed: Option<u64>) {
         let failed = failed.map_or(Leader::Here, Leader::At);
-        let changed = self.node.leader(|leader| leader != failed);
+        let changed = self.context.node.leader(|leader| leader != failed);
         let _ = tokio::time::timeout(RETRY_DELAY, changed).await;
     }
 }

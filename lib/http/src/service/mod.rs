@@ -8,49 +8,45 @@ mod routing;
 
 use std::convert::Infallible;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ferrolite_memory::Account;
 use hyper::body::Incoming;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request;
-use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
+use hyper::{Method, Request, Response, StatusCode};
 use tokio::time::Instant;
 
-pub(crate) use self::outcomes::Resolved;
-pub(crate) use self::queued::QueuedRequest;
 pub(crate) use self::relay::Client;
 use crate::access::permit::Permit;
 use crate::access::{self, Credentials, Forwarded, Rights, described_caller};
 use crate::body::Body;
 use crate::body::budget::BodyBudget;
 use crate::body::reply::{self, reply};
-use crate::body::upload::{BufferedBody, Upload};
+use crate::body::upload::Upload;
+use crate::call::{Call, Context};
 use crate::changes::relay::{RelayedFeeds, is_endless};
 use crate::changes::{self, event_source};
 use crate::compatibility::Compatibility;
 use crate::cross_origin::{Browsers, OriginGuard};
 use crate::execution::retry_guard::Attempt;
-use crate::forward::delivery::{Delivery, Forwarders};
+use crate::forward::delivery::Forwarders;
 use crate::forward::keepalive::KEEPALIVE;
 use crate::forward::tickets::HORIZON;
 use crate::forward::{Forwarder, heartbeat};
 use crate::headers::{FORWARDED, SERVED_BY, UNDONE, put};
 use crate::health;
-use crate::hrana::{self, Continuation};
+use crate::hrana::{self, Continuation, Hrana};
 use crate::limits::Limits;
-use crate::memory::SMALL_BYTES;
-use crate::metrics::Requests;
 use crate::node::erased::{Caller, DynNode};
 use crate::proxy;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::replicas;
 use crate::route::{self, Target, WEBSOCKET};
-use crate::rqlite;
 use crate::rqlite::foreign_keys::ConnectionSettings;
-use crate::status_page;
+use crate::rqlite::{self, Rqlite};
+use crate::status_page::{self, StatusPage};
 
 /// Default timeout for waiting for a leader.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,44 +62,18 @@ pub struct Options {
 
 /// State shared by all requests.
 pub(crate) struct Service {
-    pub(crate) node: Arc<dyn DynNode>,
-    pub(crate) options: Options,
-    pub(crate) forwarder: Arc<Forwarder>,
+    pub(crate) context: Arc<Context>,
+    pub(crate) rqlite: Rqlite,
+    pub(crate) hrana: Hrana,
+    status_page: StatusPage,
+    forwarder: Forwarder,
     pub(crate) forwarders: Forwarders,
     pub(crate) relayed_feeds: RelayedFeeds,
-    pub(crate) queue: rqlite::Queue,
-    pub(crate) streams: Arc<hrana::StreamTable>,
-    pub(crate) lost_pragmas: Arc<hrana::LostPragmas>,
     /// The node's client URL.
     url: HeaderValue,
-    pub(crate) memory: Account,
-    pub(crate) body_budget: BodyBudget,
     pub(crate) response_budget: BodyBudget,
-    pub(crate) change_counts: Arc<rqlite::ChangeCounts>,
     pub(crate) compatibility: Compatibility,
-    pub(crate) collector: status_page::Collector,
     guard: OriginGuard,
-    pub(crate) requests: Requests,
-}
-
-/// A request that is handled on this node.
-pub(crate) struct Call {
-    pub(crate) route: &'static str,
-    pub(crate) method: Method,
-    pub(crate) uri: Uri,
-    pub(crate) database: String,
-    /// The sender's rights.
-    pub(crate) rights: Rights,
-    /// The authenticated user, if any.
-    pub(crate) user: Option<Arc<str>>,
-    /// Needed to open a session.
-    pub(crate) permit: Permit,
-    pub(crate) parameters: QueryString,
-    pub(crate) headers: HeaderMap,
-    pub(crate) attempt: Attempt,
-    pub(crate) upload: Upload,
-    /// `None` for the requests of this node's WebSockets, which close their streams themselves.
-    pub(crate) delivery: Option<Arc<Delivery>>,
 }
 
 /// A request that has passed authorization.
@@ -140,49 +110,28 @@ impl Service {
         browsers: Browsers,
         compatibility: Compatibility,
     ) -> Arc<Self> {
-        let streams = hrana::StreamTable::new(options.limits.stream, options.limits.streams);
         let url = node.status().url;
         let has_tls = url.starts_with("https://");
         let url = HeaderValue::try_from(url);
-        Arc::new_cyclic(|service| Self {
-            guard: OriginGuard::new(browsers, options.allowed_origin.clone(), has_tls),
-            url: url.unwrap_or_else(|_| HeaderValue::from_static("")),
-            memory: node.memory(),
-            body_budget: BodyBudget::new(&options.limits),
-            response_budget: BodyBudget::for_responses(&options.limits),
-            change_counts: Arc::default(),
-            compatibility,
-            forwarder: Arc::new(Forwarder::new(Arc::clone(&node), options.limits.stream)),
-            forwarders: Forwarders::new(node.latency()),
-            node,
-            options,
+        let context = Arc::new(Context::new(node, options.limits));
+        Arc::new_cyclic(|service: &Weak<Self>| Self {
+            rqlite: Rqlite::new(Arc::clone(&context), service.clone()),
+            hrana: Hrana::new(Arc::clone(&context)),
+            status_page: StatusPage::new(Arc::clone(&context)),
+            forwarder: Forwarder::new(Arc::clone(&context.node), context.limits.stream),
+            forwarders: Forwarders::new(context.node.latency()),
             relayed_feeds: RelayedFeeds::default(),
-            queue: rqlite::Queue::new(service.clone()),
-            lost_pragmas: Arc::default(),
-            streams: Arc::new(streams),
-            collector: status_page::Collector::default(),
-            requests: Requests::default(),
+            url: url.unwrap_or_else(|_| HeaderValue::from_static("")),
+            response_budget: BodyBudget::for_responses(&context.limits),
+            compatibility,
+            guard: OriginGuard::new(browsers, options.allowed_origin, has_tls),
+            context,
         })
-    }
-
-    /// Buffers a request body.
-    pub(crate) async fn read_body(&self, upload: Upload) -> Result<BufferedBody, Refusal> {
-        upload.read_to_end(&self.body_budget, &self.memory).await
-    }
-
-    /// Buffers a body of a few fields, which may be parsed without a charge.
-    pub(crate) async fn read_small_body(&self, upload: Upload) -> Result<BufferedBody, Refusal> {
-        let body = self.read_body(upload).await?;
-        if body.bytes.len() > SMALL_BYTES {
-            let message = format!("request body exceeds the limit of {SMALL_BYTES} bytes");
-            return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, message));
-        }
-        Ok(body)
     }
 
     /// Reads the baton of a request that is refused without its body.
     async fn peek(&self, request: Request<Incoming>, continuation: &mut Continuation) {
-        let mut upload = Upload::new(request.into_body(), self.options.limits.patience);
+        let mut upload = Upload::new(request.into_body(), self.context.limits.patience);
         continuation.peek(&mut upload).await;
     }
 
@@ -225,7 +174,12 @@ impl Service {
         } else {
             match self
                 .guard
-                .check(&*self.node, request.method(), route, request.headers())
+                .check(
+                    &*self.context.node,
+                    request.method(),
+                    route,
+                    request.headers(),
+                )
                 .and(routed)
             {
                 Ok(()) if let Err(refusal) = admission => {
@@ -248,7 +202,7 @@ impl Service {
         };
         let mut response = answered.unwrap_or_else(|refusal| response_to(route, &refusal));
         if response.status() != StatusCode::OK {
-            response = Box::pin(continuation.answer(response, &self.memory)).await;
+            response = Box::pin(continuation.answer(response, &self.context.memory)).await;
         }
         if route == "/info" && !is_of_node && response.status().is_server_error() {
             response = replicas::unknown_generation();
@@ -260,14 +214,16 @@ impl Service {
             indent(&mut response);
         }
         if !is_keepalive {
-            self.requests.count(target.route, response.status());
+            self.status_page
+                .requests
+                .count(target.route, response.status());
         }
         let headers = response.headers_mut();
         if let Some(scope) = scope {
             foreign_keys.update(scope, headers);
         }
         if is_of_node {
-            put(headers, HORIZON, self.node.horizon());
+            put(headers, HORIZON, self.context.node.horizon());
         }
         self.guard.add_headers(cors, headers);
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
@@ -320,14 +276,22 @@ impl Service {
         // Retries are automatic, so the parameter is only validated.
         parameters.integer("retries")?;
         let (head, body) = request.into_parts();
-        if matches!(route, "/overview" | "/metrics") && !self.node.is_proxy() {
+        if matches!(route, "/overview" | "/metrics") && !self.context.node.is_proxy() {
             let viewer = status_page::Viewer {
-                node: &*self.node,
+                node: &*self.context.node,
                 caller,
                 credentials: &credentials,
                 rights: permit.rights(),
             };
-            return status_page::disclose(self, route, &head, &parameters, viewer, &permit).await;
+            return status_page::disclose(
+                &self.status_page,
+                route,
+                &head,
+                &parameters,
+                viewer,
+                &permit,
+            )
+            .await;
         }
         let is_endless = is_endless(route, &parameters);
         let authorized = AuthorizedRequest {
@@ -341,7 +305,10 @@ impl Service {
             permit.during(needed, answering).await?
         };
         if is_endless {
-            response = self.relayed_feeds.add(response, &self.memory).await?;
+            response = self
+                .relayed_feeds
+                .add(response, &self.context.memory)
+                .await?;
         }
         Ok(response.map(|body| permit.guard(needed, body)))
     }
@@ -354,11 +321,11 @@ impl Service {
         permit: &Permit,
     ) -> Result<Rights, Refusal> {
         access::check(route, method, permit.rights()).map_err(|refusal| {
-            match self.node.login_error() {
+            match self.context.node.login_error() {
                 Some(reason) if permit.user().is_none() => {
                     Refusal::new(StatusCode::FORBIDDEN, format!("not authorized: {reason}"))
                 }
-                _ if permit.is_provisional() && !self.node.stores_data() => Refusal::unavailable(
+                _ if permit.is_provisional() && !self.context.node.stores_data() => Refusal::unavailable(
                     "this node is a spare, and cannot check credentials at the moment; use another node, or retry later",
                 ),
                 _ => refusal,
@@ -375,15 +342,15 @@ impl Service {
         continuation: &mut Continuation,
     ) -> Result<Response<Body>, Refusal> {
         let route = authorized.route;
-        let pace = self.options.limits.patience;
+        let pace = self.context.limits.patience;
         let reconnects =
             event_source::reconnects(route, &head.method, &head.headers, &authorized.parameters);
         // This node may have changes that a new leader lacks.
         let resumes =
             reconnects && !changes::needs_leader(changes::last_event_id(&head.headers).as_deref());
-        let lacks_data = match self.node.is_proxy() {
+        let lacks_data = match self.context.node.is_proxy() {
             true => !proxy::is_own_route(route),
-            false => routing::uses_data(route) && !self.node.stores_data(),
+            false => routing::uses_data(route) && !self.context.node.stores_data(),
         };
         if !lacks_data
             && (resumes || !routing::needs_leader(route, &head.method, &authorized.parameters))
@@ -407,7 +374,7 @@ impl Service {
         }
         let mut upload = Upload::new(body, pace);
         continuation.peek(&mut upload).await;
-        let body = self.read_body(upload).await?;
+        let body = self.context.read_body(upload).await?;
         continuation.keep(&body.bytes);
         let begun = Instant::now();
         if !lacks_data
@@ -415,7 +382,7 @@ impl Service {
             && self.leader(leader_timeout, &head).await?.is_some()
         {
             let call = authorized.call(head.clone(), Upload::whole(body.clone()));
-            if let Ok(response) = rqlite::follower_read(self, call).await {
+            if let Ok(response) = rqlite::follower_read(&self.rqlite, call).await {
                 return Ok(response);
             }
         }
@@ -427,33 +394,35 @@ impl Service {
                     && matches!(route, "/db/execute" | "/db/request" | "/db/query") =>
             {
                 let is_transaction = authorized.parameters.has("transaction");
-                rqlite::unknown_outcome(&body, is_transaction, lost.message, &self.memory).await
+                rqlite::unknown_outcome(&body, is_transaction, lost.message, &self.context.memory)
+                    .await
             }
             answer => answer,
         }
     }
 
     async fn answer_here(&self, call: Call) -> Result<Response<Body>, Refusal> {
+        let context = &self.context;
         let is_get = matches!(call.method, Method::GET | Method::HEAD);
         match call.route {
             "/livez" | "/readyz" | "/health" | "/version" if !is_get => {
                 Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""))
             }
             "/livez" => Ok(reply::text(StatusCode::OK, "ok\n")),
-            "/version" => Ok(reply::text(StatusCode::OK, self.node.status().version)),
+            "/version" => Ok(reply::text(StatusCode::OK, context.node.status().version)),
             "/readyz" => {
-                let (status, text) = health::readiness(&*self.node, &call.parameters);
+                let (status, text) = health::readiness(&*context.node, &call.parameters);
                 Ok(reply::text(status, text))
             }
             "/health" => {
-                let (status, json) = health::health(&*self.node);
+                let (status, json) = health::health(&*context.node);
                 Ok(reply(status, reply::JSON, Body::Whole(json.into())))
             }
-            "/db/changes" => changes::answer(self, call).await,
-            route if status_page::handles(route) => status_page::answer(self, call).await,
-            route if route::is_replica(route) => replicas::answer(self, call).await,
-            route if route::is_hrana(route) => hrana::answer(self, call).await,
-            _ => rqlite::answer(self, call).await,
+            "/db/changes" => changes::answer(context, call).await,
+            route if status_page::handles(route) => status_page::answer(context, call).await,
+            route if route::is_replica(route) => replicas::answer(context, call).await,
+            route if route::is_hrana(route) => hrana::answer(&self.hrana, call).await,
+            _ => rqlite::answer(&self.rqlite, call).await,
         }
     }
 }

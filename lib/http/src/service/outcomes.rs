@@ -9,9 +9,10 @@ use hyper::http::request;
 use hyper::{Response, StatusCode};
 use tokio::time::Instant;
 
-use super::{AuthorizedRequest, Call, Service, response_to};
+use super::{AuthorizedRequest, Service, response_to};
 use crate::body::upload::BufferedBody;
 use crate::body::{Body, reply};
+use crate::call::Call;
 use crate::forward::Losses;
 use crate::forward::tickets::{self, RESOLVE, Ticketing};
 use crate::headers::{UNDONE, put};
@@ -24,7 +25,7 @@ const UNKNOWN: &str = "unknown";
 const NOT_COMMITTED: &str = "none";
 const COMMITTED: &str = "committed";
 
-pub(crate) enum Resolved {
+pub(super) enum Resolved {
     Unknown,
     NotCommitted,
     Committed(Response<Body>),
@@ -77,6 +78,7 @@ impl Service {
             return only(UNKNOWN);
         }
         let steps = match self
+            .context
             .node
             .resolve(&call.database, ticket)
             .await

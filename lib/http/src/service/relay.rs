@@ -45,7 +45,7 @@ impl Client {
     pub(crate) async fn log_in_at_leader(&self, route: &'static str) -> Result<(), Refusal> {
         let body = BufferedBody {
             bytes: Bytes::from_static(br#"{"requests":[{"type":"close"}]}"#),
-            held: Arc::new(self.service.body_budget.reserve(0)?),
+            held: Arc::new(self.service.context.body_budget.reserve(0)?),
         };
         match self.post(route, body, LEADER_TIMEOUT).await {
             Ok(response) if response.status() == StatusCode::UNAUTHORIZED => Err(unauthorized()),

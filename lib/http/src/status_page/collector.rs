@@ -55,7 +55,7 @@ pub(super) struct Sender<'r> {
 
 /// See the [module](self).
 #[derive(Default)]
-pub(crate) struct Collector(Mutex<State>);
+pub(super) struct Collector(Mutex<State>);
 
 #[derive(Default)]
 struct State {

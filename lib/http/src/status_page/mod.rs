@@ -15,6 +15,8 @@ mod overview;
 mod protection;
 mod statements;
 
+use std::sync::Arc;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{
@@ -24,8 +26,7 @@ use hyper::http::request;
 use hyper::{HeaderMap, Method, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::collector::Collector;
-use self::collector::Sender;
+use self::collector::{Collector, Sender};
 pub(crate) use self::disclosure::Viewer;
 use self::overview::{Overview, PeerVersions};
 use self::protection::Protections;
@@ -33,12 +34,12 @@ use self::statements::ReportWithStatements;
 use crate::access::permit::Permit;
 use crate::body::Body;
 use crate::body::reply::{self, reply};
+use crate::call::{Call, Context};
 use crate::headers::FORWARDED;
-use crate::metrics;
+use crate::metrics::{self, Requests};
 use crate::node::report::StatementStats;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
-use crate::service::{Call, Service};
 
 /// The page template. `NONCE` is replaced with a random value in each response, and `PAGE_ROUTE` with its route.
 const PAGE: &str = concat!(
@@ -60,6 +61,23 @@ const PAGE: &str = concat!(
     "</script>\n",
 );
 
+/// The state that outlives a request.
+pub(crate) struct StatusPage {
+    context: Arc<Context>,
+    collector: Collector,
+    pub(crate) requests: Requests,
+}
+
+impl StatusPage {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        Self {
+            context,
+            collector: Collector::default(),
+            requests: Requests::default(),
+        }
+    }
+}
+
 /// Whether a route belongs to the status page.
 pub(crate) fn handles(route: &str) -> bool {
     matches!(
@@ -69,10 +87,10 @@ pub(crate) fn handles(route: &str) -> bool {
 }
 
 /// Serves the page itself, and ends transactions.
-pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
+pub(crate) async fn answer(context: &Context, call: Call) -> Result<Response<Body>, Refusal> {
     let is_get = matches!(call.method, Method::GET | Method::HEAD);
     match call.route {
-        "/overview/end" if call.method == Method::POST => end(service, call).await,
+        "/overview/end" if call.method == Method::POST => end(context, call).await,
         "/" | "/ui" | "/console" | "/console/" if is_get => page(call.route),
         _ => Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "")),
     }
@@ -80,7 +98,7 @@ pub(crate) async fn answer(service: &Service, call: Call) -> Result<Response<Bod
 
 /// Answers `/overview` and `/metrics` with what the viewer may see.
 pub(crate) async fn disclose(
-    service: &Service,
+    api: &StatusPage,
     route: &str,
     head: &request::Parts,
     parameters: &QueryString,
@@ -91,8 +109,8 @@ pub(crate) async fn disclose(
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""));
     }
     if route == "/metrics" {
-        let mut families = service.node.metrics();
-        families.push(service.requests.family());
+        let mut families = api.context.node.metrics();
+        families.push(api.requests.family());
         viewer.restrict_metrics(&mut families).await;
         let top = viewer.top_statements().await;
         families.extend(statements::families(&top));
@@ -100,7 +118,7 @@ pub(crate) async fn disclose(
         return Ok(reply(StatusCode::OK, metrics::CONTENT_TYPE, text));
     }
     if parameters.has("own") {
-        let mut own = ReportWithStatements::own(&*service.node, viewer.rights);
+        let mut own = ReportWithStatements::own(&*api.context.node, viewer.rights);
         viewer.restrict_reports(&mut [&mut own]).await;
         // A node that asks for a client may know that client's rights better.
         if viewer.rights.cluster || !head.headers.contains_key(FORWARDED) {
@@ -110,7 +128,7 @@ pub(crate) async fn disclose(
         return json(&own);
     }
     let sender = sender(&head.headers, permit);
-    let (mut own, mut others) = service.collector.reports(&service.node, sender).await;
+    let (mut own, mut others) = api.collector.reports(&api.context.node, sender).await;
     // Other nodes may have answered with this node's rights instead of the viewer's.
     let mut reports: Vec<_> = others.values_mut().flatten().chain([&mut own]).collect();
     viewer.restrict_reports(&mut reports).await;
@@ -199,14 +217,14 @@ struct EndRequest {
 }
 
 /// Ends a transaction, on whichever node it is.
-async fn end(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
-    let body = service.read_small_body(call.upload).await?;
+async fn end(context: &Context, call: Call) -> Result<Response<Body>, Refusal> {
+    let body = context.read_small_body(call.upload).await?;
     let ending: EndRequest = serde_json::from_slice(&body.bytes).map_err(|_| {
         Refusal::bad_request("request body must be {\"node\":NUMBER,\"transaction\":NUMBER}")
     })?;
     let gone = || Refusal::new(StatusCode::NOT_FOUND, "the transaction has already ended");
-    if ending.node == service.node.status().id {
-        let has_ended = service.node.end_transaction(ending.transaction).await;
+    if ending.node == context.node.status().id {
+        let has_ended = context.node.end_transaction(ending.transaction).await;
         return has_ended
             .then(|| reply::empty(StatusCode::NO_CONTENT))
             .ok_or_else(gone);
@@ -217,7 +235,7 @@ async fn end(service: &Service, call: Call) -> Result<Response<Body>, Refusal> {
         ));
     }
     let asked = collector::post(
-        &*service.node,
+        &*context.node,
         ending.node,
         "/overview/end?own",
         sender(&call.headers, &call.permit),

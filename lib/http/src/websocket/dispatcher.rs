@@ -58,7 +58,7 @@ pub(super) struct Dispatcher {
 impl Dispatcher {
     pub(super) fn new(client: Client, version: u8, outbox: Outbox) -> Self {
         Self {
-            stored: StoredSql::new(&client.service.memory),
+            stored: StoredSql::new(&client.service.context.memory),
             client,
             version,
             outbox,
@@ -75,7 +75,7 @@ impl Dispatcher {
         reader: &mut Reader,
         mut is_ending: watch::Receiver<bool>,
     ) -> CloseFrame {
-        let limits = self.client.service.options.limits.clone();
+        let limits = self.client.service.context.limits.clone();
         let hello_deadline = Instant::now() + limits.head;
         loop {
             let received = tokio::select! {
@@ -120,7 +120,7 @@ impl Dispatcher {
     }
 
     async fn handle(&mut self, received: Received, mut ticket: Ticket) -> Result<(), CloseFrame> {
-        let account = &self.client.service.memory;
+        let account = &self.client.service.context.memory;
         let memory = Footprint::of_request(account, received.memory.bytes());
         let text = received.text.clone();
         let read = json::parse_aside(text.len(), move || {
@@ -221,7 +221,7 @@ impl Dispatcher {
                 .insert(AUTHORIZATION, header.ok_or_else(access::unauthorized)?);
         }
         let (permit, _) = client.authorize(PIPELINE).await?;
-        if client.service.node.is_proxy() {
+        if client.service.context.node.is_proxy() {
             client.log_in_at_leader(PIPELINE).await?;
         }
         Ok(Login { client, permit })
@@ -306,10 +306,10 @@ impl Dispatcher {
     }
 
     fn open_stream(&mut self, id: i32, login: &Arc<Login>) -> Result<(), StreamError> {
-        if self.streams.len() >= self.client.service.options.limits.streams {
+        if self.streams.len() >= self.client.service.context.limits.streams {
             return Err(StreamError::new("BLOCKED", "too many streams are open"));
         }
-        let mut memory = Footprint::new(&self.client.service.memory, Purpose::Connections);
+        let mut memory = Footprint::new(&self.client.service.context.memory, Purpose::Connections);
         memory.admit(STREAM_BYTES)?;
         memory.settle(0);
         let (jobs, queue) = mpsc::unbounded_channel();
@@ -340,7 +340,7 @@ impl Dispatcher {
         if let Request::Batch { batch } = &request {
             batch.check()?;
         }
-        let mut held = self.client.service.body_budget.reserve(0)?;
+        let mut held = self.client.service.context.body_budget.reserve(0)?;
         held.grow_to(bytes)?;
         self.stored.expand(&mut request, |more| {
             bytes += more;

@@ -3,6 +3,9 @@
 //! A socket ends at the node that accepted it, which translates its requests to Hrana over HTTP. Both variants therefore
 //! share authorization, forwarding, retries and the resolution of outcomes, and a socket survives leader changes.
 //!
+//! The Rust client's `Driver` cannot take that place. Its protocol cannot act for a client that a certificate or a local socket
+//! identifies, cannot undo a write whose result JSON cannot encode, and needs a round trip for each step of a batch.
+//!
 //! The [`dispatcher`] receives [`protocol`] messages from the [`transport`], expands [`stored_sql`], and queues each
 //! request for the [`worker`] of its stream. A worker runs requests and [`cursor`]s in a [`session`] on the leader, which
 //! it reaches [`upstream`]. If that session is lost, a new one gets its [`settings`].
@@ -46,9 +49,9 @@ impl Upgrade {
         let Ok(Ok(connection)) = timeout(CLOSE_TIMEOUT, self.connection).await else {
             return;
         };
-        let (limits, budget) = (&service.options.limits, service.body_budget.clone());
+        let (limits, budget) = (&service.context.limits, service.context.body_budget.clone());
         let (mut reader, mut writer, outbox) =
-            transport::open(connection, limits, budget, service.memory.clone()).await;
+            transport::open(connection, limits, budget, service.context.memory.clone()).await;
         let client = Client {
             service,
             caller,

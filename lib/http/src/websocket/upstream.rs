@@ -255,14 +255,14 @@ impl Login {
     ) -> Result<Download, StreamError> {
         let service = &self.client.service;
         let mut json = Buffer::new(Footprint::of_request(
-            &service.memory,
+            &service.context.memory,
             payload.memory.bytes(),
         ));
         json.reserve(payload.bytes + payload.bytes / 8 + 256)?;
         json.serialize(&request)?;
         let held = match &payload.held {
             Some(held) => Arc::clone(held),
-            None => Arc::new(service.body_budget.reserve(0)?),
+            None => Arc::new(service.context.body_budget.reserve(0)?),
         };
         let body = BufferedBody {
             bytes: json.freeze(),
@@ -276,7 +276,7 @@ impl Login {
         let budget = &service.response_budget;
         let mut download = Download {
             body,
-            buffer: Buffer::new(Footprint::new(&service.memory, Purpose::Responses)),
+            buffer: Buffer::new(Footprint::new(&service.context.memory, Purpose::Responses)),
             held: budget.reserve(0)?,
             limit: budget.max_body_bytes,
         };

@@ -58,7 +58,7 @@ impl Worker {
             jobs,
             outbox,
             cursor: Err(cursor::not_open()),
-            cursor_timeout: login.client.service.options.limits.patience,
+            cursor_timeout: login.client.service.context.limits.patience,
             session: Session::new(login),
         }
     }

@@ -1,5 +1,5 @@
-//! Layering checks. A module of the node uses only lower modules, in the order that its `lib.rs` lists them, and a
-//! crate uses only lower crates. Each can thus be read, tested and changed without the layers above it.
+//! Layering checks. A module of the node or the HTTP server uses only lower modules, in the order that its `lib.rs` lists
+//! them, and a crate uses only lower crates. Each can thus be read, tested and changed without the layers above it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -72,8 +72,17 @@ fn modules_in(code: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn modules_use_only_lower_layers() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../node/src");
+fn modules_of_the_node_use_only_lower_layers() {
+    check_modules("../../node/src");
+}
+
+#[test]
+fn modules_of_the_http_server_use_only_lower_layers() {
+    check_modules("../../lib/http/src");
+}
+
+fn check_modules(source: &str) {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(source);
     let root = fs::read_to_string(source.join("lib.rs")).unwrap();
     let order: Vec<&str> = root
         .lines()

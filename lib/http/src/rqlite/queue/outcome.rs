@@ -36,7 +36,7 @@ pub(super) type Waiter = (usize, oneshot::Sender<Failed>);
 
 /// See the [module](self).
 #[derive(Default)]
-pub(super) struct Outcome {
+pub(crate) struct Outcome {
     /// The response, unless it was too large.
     json: Option<Bytes>,
     /// A statement or the whole batch has failed.
@@ -56,7 +56,7 @@ impl Outcome {
     }
 
     /// Reads a response. An error that can pass is a refusal with status 503, which is [lost](Refusal::is_lost) if the batch may have committed.
-    pub(super) async fn receive(
+    pub(crate) async fn receive(
         response: Response<Body>,
         account: &Account,
     ) -> Result<Self, Refusal> {
