@@ -5,8 +5,8 @@ pub(super) mod missing;
 use ferrolite_wire::Value;
 use serde_json::json;
 
-use super::complete::TableNames;
-use super::reconnect::ReconnectingSession;
+use super::connection::Connection;
+use super::editor::complete::TableNames;
 use crate::error::Result;
 use crate::render::cell;
 use crate::report::Report;
@@ -33,11 +33,8 @@ fn and_like(column: &str, pattern: Option<&str>) -> String {
 /// Returns the names of tables and views, except SQLite's own.
 ///
 /// # Errors
-/// Same as [`ReconnectingSession::run`].
-pub async fn tables(
-    connection: &mut ReconnectingSession,
-    pattern: Option<&str>,
-) -> Result<Vec<String>> {
+/// Same as [`Connection::run`].
+pub async fn tables(connection: &mut Connection, pattern: Option<&str>) -> Result<Vec<String>> {
     let sql = format!(
         "SELECT name FROM sqlite_schema WHERE type IN ('table','view') AND {USER_OBJECTS}{} \
          ORDER BY name",
@@ -49,11 +46,8 @@ pub async fn tables(
 /// Returns the names of indexes.
 ///
 /// # Errors
-/// Same as [`ReconnectingSession::run`].
-pub async fn indexes(
-    connection: &mut ReconnectingSession,
-    table: Option<&str>,
-) -> Result<Vec<String>> {
+/// Same as [`Connection::run`].
+pub async fn indexes(connection: &mut Connection, table: Option<&str>) -> Result<Vec<String>> {
     let sql = format!(
         "SELECT name FROM sqlite_schema WHERE type = 'index' AND {USER_OBJECTS}{} ORDER BY name",
         and_like("tbl_name", table)
@@ -64,8 +58,8 @@ pub async fn indexes(
 /// Returns the CREATE statements in creation order.
 ///
 /// # Errors
-/// Same as [`ReconnectingSession::run`].
-pub async fn schema(connection: &mut ReconnectingSession, table: Option<&str>) -> Result<String> {
+/// Same as [`Connection::run`].
+pub async fn schema(connection: &mut Connection, table: Option<&str>) -> Result<String> {
     let sql = format!(
         "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL AND {USER_OBJECTS}{} ORDER BY rowid",
         and_like("tbl_name", table)
@@ -90,8 +84,8 @@ pub async fn schema(connection: &mut ReconnectingSession, table: Option<&str>) -
 /// Returns the databases and their sizes.
 ///
 /// # Errors
-/// Same as [`ReconnectingSession::databases`].
-pub async fn databases(connection: &ReconnectingSession) -> Result<Report> {
+/// Same as [`Connection::databases`].
+pub async fn databases(connection: &Connection) -> Result<Report> {
     let listed = connection.databases().await?;
     let mut report = Report::new(&["database", "bytes"]);
     for database in listed {
@@ -104,8 +98,8 @@ pub async fn databases(connection: &ReconnectingSession) -> Result<Report> {
 /// table-valued pragmas.
 ///
 /// # Errors
-/// Same as [`ReconnectingSession::run`].
-pub async fn table_names(connection: &mut ReconnectingSession) -> Result<TableNames> {
+/// Same as [`Connection::run`].
+pub async fn table_names(connection: &mut Connection) -> Result<TableNames> {
     let mut names = TableNames::new();
     let all = format!(
         "SELECT m.name, c.name FROM sqlite_schema AS m, pragma_table_info(m.name) AS c \
@@ -133,14 +127,14 @@ pub async fn table_names(connection: &mut ReconnectingSession) -> Result<TableNa
 /// Returns the writable columns of a table in order, or none if the table does not exist.
 ///
 /// # Errors
-/// Same as [`ReconnectingSession::run`].
-pub async fn columns(connection: &mut ReconnectingSession, table: &str) -> Result<Vec<String>> {
+/// Same as [`Connection::run`].
+pub async fn columns(connection: &mut Connection, table: &str) -> Result<Vec<String>> {
     let sql = format!("PRAGMA table_info({})", literal::identifier(table));
     Ok(texts_in(&connection.fetch(&sql).await?, 1))
 }
 
 /// Returns the string values in the first column of a result.
-async fn texts(connection: &mut ReconnectingSession, sql: &str) -> Result<Vec<String>> {
+async fn texts(connection: &mut Connection, sql: &str) -> Result<Vec<String>> {
     Ok(texts_in(&connection.fetch(sql).await?, 0))
 }
 

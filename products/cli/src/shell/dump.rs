@@ -13,8 +13,8 @@ use ferrolite_client::{RowStream, Transaction, TransactionMode};
 use ferrolite_wire::Value;
 
 use super::catalog::texts_in;
+use super::connection::Connection;
 use super::output::Output;
-use super::reconnect::ReconnectingSession;
 use crate::error::{Error, Result};
 use crate::sql::dump::{
     BEGIN, COMMIT, Cell, Entry, HEADER_PRAGMAS, Inserts, Step, header_pragma, plan, rowid_columns,
@@ -27,7 +27,7 @@ use crate::sql::literal;
 /// # Errors
 /// Fails if the database cannot be read or the output cannot be written.
 pub async fn dump(
-    connection: &mut ReconnectingSession,
+    connection: &mut Connection,
     table: Option<&str>,
     output: &mut Output,
 ) -> Result<()> {
@@ -39,7 +39,7 @@ pub async fn dump(
 /// # Errors
 /// Same as [`dump`].
 pub async fn dump_rows(
-    connection: &mut ReconnectingSession,
+    connection: &mut Connection,
     table: Option<&str>,
     output: &mut Output,
 ) -> Result<()> {
@@ -55,7 +55,7 @@ enum DumpScope {
 
 async fn dump_scope(
     scope: DumpScope,
-    connection: &mut ReconnectingSession,
+    connection: &mut Connection,
     table: Option<&str>,
     output: &mut Output,
 ) -> Result<()> {

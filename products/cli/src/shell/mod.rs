@@ -2,7 +2,7 @@
 //!
 //! If standard input is a terminal, the shell is a prompt with line editing, history and completion. Otherwise it runs
 //! a script and stops at the first error. In both cases input is read by line ([`lines`], [`editor`]) and split into
-//! statements and [commands] (`script.rs`). Statements are sent to the leader ([`reconnect`]), or to any node for
+//! statements and [commands] (`script.rs`). Statements are sent to the leader ([`connection`]), or to any node for
 //! [stale reads](staleness), and rows are rendered as they arrive ([`render`](crate::render)).
 //!
 //! Guarantees:
@@ -18,22 +18,16 @@ pub(crate) mod batch_inserts;
 mod caret;
 pub mod catalog;
 pub mod commands;
-pub mod complete;
+pub mod connection;
 pub mod dot;
 pub mod dump;
 pub mod editor;
-mod external_editor;
-mod highlight;
-pub mod history;
 pub mod import;
-mod keys;
-mod keywords;
 pub mod lines;
 pub mod output;
 mod pager;
 mod parameters;
 mod query_plan;
-pub mod reconnect;
 mod run_dot_command;
 pub mod runner;
 mod script;

@@ -8,11 +8,11 @@ use ferrolite_client::Staleness;
 
 use super::batch_inserts::InsertBatch;
 use super::catalog::missing::NewDatabase;
+use super::connection::{Connection, Target};
 use super::editor::{Editor, PromptInput};
 use super::output::Output;
 use super::pager::Pager;
 use super::parameters::Parameters;
-use super::reconnect::{ReconnectingSession, Target};
 use super::settings::Settings;
 use super::{ShellOptions, catalog};
 use crate::error::{Error, Result};
@@ -30,7 +30,7 @@ pub(super) enum Flow {
 
 /// A connected shell. See the [module documentation](super).
 pub struct Shell {
-    pub(super) connection: ReconnectingSession,
+    pub(super) connection: Connection,
     pub(super) output: Output,
     /// The output to restore after the next result, set by `.once`.
     pub(super) after_once: Option<Output>,
@@ -71,8 +71,8 @@ impl Shell {
             let waiting = probe::report_unreachable_nodes(&options.servers, &options.access);
             let connect = async {
                 match options.foreign_keys_on {
-                    true => ReconnectingSession::connect_with_actions(target, notify).await,
-                    false => ReconnectingSession::connect(target, notify).await,
+                    true => Connection::connect_with_actions(target, notify).await,
+                    false => Connection::connect(target, notify).await,
                 }
             };
             tokio::select! {

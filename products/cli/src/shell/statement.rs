@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use ferrolite_wire::Value;
 
 use super::catalog::missing;
+use super::connection::{RowSink, StatementOutcome};
 use super::pager::Paged;
-use super::reconnect::{RowSink, StatementOutcome};
 use super::runner::{Shell, counted};
 use super::{caret, query_plan};
 use crate::error::{Error, Result};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{tables, texts};
 use crate::error::{Error, Result};
 use crate::shell::DEFAULT_DATABASE;
-use crate::shell::reconnect::{ReconnectingSession, Target};
+use crate::shell::connection::{Connection, Target};
 use crate::spelling;
 use crate::sql::literal;
 
@@ -17,10 +17,7 @@ const MAX_SEARCHED: usize = 8;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Fails if no table has this name. A pattern with `%` may match nothing.
-pub(in crate::shell) async fn require_table(
-    connection: &mut ReconnectingSession,
-    name: &str,
-) -> Result<()> {
+pub(in crate::shell) async fn require_table(connection: &mut Connection, name: &str) -> Result<()> {
     if name.contains('%') || name.starts_with("sqlite_") {
         return Ok(());
     }
@@ -39,16 +36,13 @@ pub(in crate::shell) async fn require_table(
 
 /// Returns a hint for a missing table: the database that has it, or a table with a similar name. The search uses its own
 /// connections, so it cannot affect an open transaction, and finds only what the user may read.
-pub(in crate::shell) async fn table_hint(
-    connection: &ReconnectingSession,
-    table: &str,
-) -> Option<String> {
+pub(in crate::shell) async fn table_hint(connection: &Connection, table: &str) -> Option<String> {
     let table = table.strip_prefix("main.").unwrap_or(table);
     let hint = tokio::time::timeout(SEARCH_TIMEOUT, search(connection, table));
     hint.await.ok()?
 }
 
-async fn search(connection: &ReconnectingSession, table: &str) -> Option<String> {
+async fn search(connection: &Connection, table: &str) -> Option<String> {
     let current = connection.database();
     let mut others = database_names(connection).await?;
     let has_content = others.iter().any(|name| name == current);
@@ -77,17 +71,17 @@ async fn search(connection: &ReconnectingSession, table: &str) -> Option<String>
 }
 
 /// The databases that have content and that the user may read, or `None` if the server does not list them.
-async fn database_names(connection: &ReconnectingSession) -> Option<Vec<String>> {
+async fn database_names(connection: &Connection) -> Option<Vec<String>> {
     let listed = connection.databases().await.ok()?;
     Some(listed.into_iter().map(|database| database.name).collect())
 }
 
-async fn tables_of(connection: &ReconnectingSession, database: &str) -> Result<Vec<String>> {
+async fn tables_of(connection: &Connection, database: &str) -> Result<Vec<String>> {
     let target = Target {
         database: database.to_owned(),
         ..connection.target()
     };
-    let mut other = ReconnectingSession::connect(target, |_| {}).await?;
+    let mut other = Connection::connect(target, |_| {}).await?;
     tables(&mut other, None).await
 }
 
@@ -100,7 +94,7 @@ pub(in crate::shell) struct NewDatabase {
 
 impl NewDatabase {
     /// Returns `None` for the default databases and for one that has content.
-    pub(in crate::shell) async fn detect(connection: &mut ReconnectingSession) -> Option<Self> {
+    pub(in crate::shell) async fn detect(connection: &mut Connection) -> Option<Self> {
         let name = connection.database().to_owned();
         if [DEFAULT_DATABASE, HTTP_DATABASE].contains(&name.as_str())
             || connection.in_transaction()

@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::input::Input;
 use crate::render::cell::escape_controls;
 use crate::servers::Servers;
-use crate::shell::reconnect::{ReconnectingSession, Target};
+use crate::shell::connection::{Connection, Target};
 use crate::shell::runner::counted;
 use crate::spelling;
 
@@ -79,7 +79,7 @@ pub async fn import_table(
         prefix: "",
         may_split: false,
     };
-    let connect = || ReconnectingSession::connect(target.clone(), |note| print_note("", note));
+    let connect = || Connection::connect(target.clone(), |note| print_note("", note));
     // Opening a database creates it, so a new one is opened only after the file has been validated.
     let listed = cluster::databases(&cluster::connect(servers).await?).await;
     let existing =

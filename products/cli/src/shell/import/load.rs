@@ -16,7 +16,7 @@ use super::plan::{Binding, Plan};
 use super::source::Source;
 use crate::error::{Error, Result};
 use crate::progress::Bar;
-use crate::shell::reconnect::ReconnectingSession;
+use crate::shell::connection::Connection;
 use crate::sql::literal;
 
 /// The maximum number of parameters per statement that all protocol versions support.
@@ -96,7 +96,7 @@ fn is_too_large(error: &ferrolite_client::Error) -> bool {
 /// Fails if the file has changed, the cluster is unreachable, or a row is rejected.
 #[cfg(test)]
 pub async fn load(
-    connection: &mut ReconnectingSession,
+    connection: &mut Connection,
     prepared: &Arc<Prepared>,
     table: &str,
     import_progress: &mut ImportProgress,
@@ -128,7 +128,7 @@ impl Job<'_> {
     /// Loads the rows after the first `progress.rows`, and retries transient failures.
     pub async fn run(
         mut self,
-        connection: &mut ReconnectingSession,
+        connection: &mut Connection,
         prepared: &Arc<Prepared>,
         progress: &mut ImportProgress,
     ) -> Result<(), Failure> {
@@ -273,7 +273,7 @@ pub(super) async fn commit(
 }
 
 /// Returns the number of parameters per statement. Old dqlite servers read only the lowest byte of that number.
-async fn statement_params(connection: &mut ReconnectingSession, plan: &Plan) -> usize {
+async fn statement_params(connection: &mut Connection, plan: &Plan) -> usize {
     if plan.rows.saturating_mul(plan.columns.len() as u64) < STATEMENT_PARAMS as u64 {
         return PORTABLE_PARAMS;
     }

@@ -36,7 +36,7 @@ mod workbook;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::reconnect::ReconnectingSession;
+use super::connection::Connection;
 use super::runner::counted;
 use crate::error::{Error, Result};
 use crate::input::{self, Input};
@@ -71,10 +71,7 @@ pub struct Imported {
 ///
 /// # Errors
 /// Fails if the file is unreadable or not tabular, or if a row is rejected.
-pub async fn import(
-    connection: &mut ReconnectingSession,
-    options: &ImportOptions,
-) -> Result<Imported> {
+pub async fn import(connection: &mut Connection, options: &ImportOptions) -> Result<Imported> {
     let input = Input::open_async(source::path(options)?).await?;
     let import = Import {
         options,
@@ -109,7 +106,7 @@ struct Import<'a> {
 
 impl Import<'_> {
     /// Returns the columns that the rows must fit, or none if the import creates the table.
-    async fn existing_columns(&self, connection: &mut ReconnectingSession) -> Result<Vec<Column>> {
+    async fn existing_columns(&self, connection: &mut Connection) -> Result<Vec<Column>> {
         let mut columns = schema::columns(connection, &self.options.table).await?;
         if self.options.replace && !columns.is_empty() {
             schema::check_replaceable(connection, &self.options.table).await?;
@@ -138,11 +135,7 @@ impl Import<'_> {
     }
 
     /// Runs the second pass.
-    async fn load(
-        &self,
-        connection: &mut ReconnectingSession,
-        prepared: &Arc<Prepared>,
-    ) -> Result<()> {
+    async fn load(&self, connection: &mut Connection, prepared: &Arc<Prepared>) -> Result<()> {
         let mut running = Running {
             import: self,
             progress: ImportProgress {
@@ -184,7 +177,7 @@ impl Running<'_> {
     /// Loads the rows directly, or through a staging table if they are too many for one transaction.
     async fn load(
         &mut self,
-        connection: &mut ReconnectingSession,
+        connection: &mut Connection,
         prepared: &Arc<Prepared>,
     ) -> Result<(), Failure> {
         let table = self.import.options.table.as_str();

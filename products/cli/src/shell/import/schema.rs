@@ -6,7 +6,7 @@ use super::header_row::ExistingColumn;
 use super::types::ColumnType;
 use crate::error::{Error, Result};
 use crate::render::cell;
-use crate::shell::reconnect::ReconnectingSession;
+use crate::shell::connection::Connection;
 use crate::sql::lexer::{Scanner, TokenKind, tokens};
 use crate::sql::literal;
 
@@ -53,10 +53,7 @@ pub(super) fn text(row: &[Value], index: usize) -> String {
 
 /// Returns the writable columns of a table in order, and then its generated columns. Returns none if the table does not
 /// exist.
-pub(super) async fn columns(
-    connection: &mut ReconnectingSession,
-    table: &str,
-) -> Result<Vec<Column>> {
+pub(super) async fn columns(connection: &mut Connection, table: &str) -> Result<Vec<Column>> {
     let table = literal::identifier(table);
     let rows = connection
         .fetch(&format!("PRAGMA table_info({table})"))
@@ -112,10 +109,7 @@ fn default_expression(default: &str) -> Option<String> {
 }
 
 /// Fails if another table has a foreign key to `table`. Dropping it would run ON DELETE actions and break that key.
-pub(super) async fn check_replaceable(
-    connection: &mut ReconnectingSession,
-    table: &str,
-) -> Result<()> {
+pub(super) async fn check_replaceable(connection: &mut Connection, table: &str) -> Result<()> {
     let children = children(connection, table).await?;
     match children
         .iter()
@@ -130,7 +124,7 @@ pub(super) async fn check_replaceable(
 }
 
 /// Returns the tables with a foreign key to `table`.
-async fn children(connection: &mut ReconnectingSession, table: &str) -> Result<Vec<String>> {
+async fn children(connection: &mut Connection, table: &str) -> Result<Vec<String>> {
     let sql = format!(
         "SELECT s.name FROM sqlite_master s, pragma_foreign_key_list(s.name) k \
          WHERE s.type = 'table' AND k.\"table\" = {} COLLATE NOCASE",
@@ -167,7 +161,7 @@ impl EmptyTable {
     }
 
     /// Returns the definition of a table, or `None` if rows must be inserted into the table itself.
-    pub async fn find(connection: &mut ReconnectingSession, table: &str) -> Result<Option<Self>> {
+    pub async fn find(connection: &mut Connection, table: &str) -> Result<Option<Self>> {
         let rows = connection.fetch(&Self::query(table)).await?;
         let Some((first, others)) = rows.split_first() else {
             return Ok(None);

@@ -12,7 +12,7 @@ use ferrolite_client::Session;
 use super::load::{Failure, ImportProgress, Job, MAX_ATTEMPTS, Prepared, may_resume};
 use super::schema::{self, EmptyTable};
 use crate::error::Error;
-use crate::shell::reconnect::{ReconnectingSession, Target};
+use crate::shell::connection::{Connection, Target};
 use crate::sql::literal::{self, identifier};
 
 /// A staging table is named `PREFIX`, start time, `_`, random number, `_`, target table.
@@ -65,7 +65,7 @@ impl<'a> Staging<'a> {
     /// Loads and publishes the rows. `in_doubt` is set while the outcome of the last transaction is unknown.
     pub async fn run(
         mut self,
-        connection: &mut ReconnectingSession,
+        connection: &mut Connection,
         prepared: &Arc<Prepared>,
         progress: &mut ImportProgress,
         in_doubt: &AtomicBool,
@@ -142,7 +142,7 @@ impl<'a> Staging<'a> {
         swap: &[String],
         in_doubt: &AtomicBool,
     ) -> Result<(), Failure> {
-        let connection = ReconnectingSession::connect(target, |_| {}).await;
+        let connection = Connection::connect(target, |_| {}).await;
         let mut connection = connection.map_err(Failure::Other)?;
         let (mut attempt, mut losses) = (1, ferrolite_client::Losses::default());
         loop {
@@ -215,12 +215,7 @@ impl Drop for Staging<'_> {
         };
         let sql = drop_table(&self.name);
         let clean = move || {
-            let work = async {
-                ReconnectingSession::connect(target, |_| {})
-                    .await?
-                    .fetch(&sql)
-                    .await
-            };
+            let work = async { Connection::connect(target, |_| {}).await?.fetch(&sql).await };
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build()
@@ -240,7 +235,7 @@ pub(super) fn drop_table(table: &str) -> String {
 
 /// Drops the staging tables of earlier imports into `table`, and all abandoned ones. If such an import is still running,
 /// it fails without effect. Errors are left for the import itself to report.
-pub(super) async fn drop_leftovers(connection: &mut ReconnectingSession, table: &str) {
+pub(super) async fn drop_leftovers(connection: &mut Connection, table: &str) {
     let pattern = literal::text(&format!("{PREFIX}*"));
     let sql =
         format!("SELECT name FROM sqlite_master WHERE type = 'table' AND name GLOB {pattern}");

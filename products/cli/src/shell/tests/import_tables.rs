@@ -11,10 +11,10 @@ use ferrolite_wire::{Request, Response, RowsBatch};
 use crate::progress;
 use crate::scripted::{Act, Leadership, Server, failure, not_leader};
 use crate::servers::Access;
+use crate::shell::connection::{Connection, Target};
 use crate::shell::import::load::{self, ImportProgress, Prepared};
 use crate::shell::import::source::Source;
 use crate::shell::import::{options, plan::Plan};
-use crate::shell::reconnect::{ReconnectingSession, Target};
 use crate::shell::{self, ShellOptions};
 
 /// The CREATE statements and values of each committed transaction.
@@ -140,7 +140,7 @@ async fn a_large_import_resumes_after_failover() {
         database: "main".to_owned(),
         staleness: None,
     };
-    let mut connection = ReconnectingSession::connect(target, |_| {}).await.unwrap();
+    let mut connection = Connection::connect(target, |_| {}).await.unwrap();
     let mut underway = ImportProgress {
         bar: progress::bytes_bar(0, ""),
         rows: 0,

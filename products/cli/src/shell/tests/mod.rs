@@ -9,7 +9,7 @@ use ferrolite_wire::{Request, Response, RowsBatch};
 
 use crate::scripted::{Act, Leadership, Server, failure, rows};
 use crate::servers::Access;
-use crate::shell::reconnect::{ReconnectingSession, Target};
+use crate::shell::connection::{Connection, Target};
 use crate::shell::{self, ShellOptions};
 
 fn options(server: &Server, sql: &str) -> ShellOptions {
@@ -115,7 +115,7 @@ async fn a_cancelled_batch_is_undone_first() {
         database: "main".to_owned(),
         staleness: None,
     };
-    let mut connection = ReconnectingSession::connect(target, |_| {}).await.unwrap();
+    let mut connection = Connection::connect(target, |_| {}).await.unwrap();
     let has_begun = async {
         while !statements(&server)
             .iter()
@@ -176,7 +176,7 @@ async fn the_error_of_a_probe_is_reported() {
         database: "main".to_owned(),
         staleness: None,
     };
-    let mut connection = ReconnectingSession::connect(target, |_| {}).await.unwrap();
+    let mut connection = Connection::connect(target, |_| {}).await.unwrap();
     connection.fetch("BEGIN").await.unwrap();
     // Only a connection that has been idle is probed.
     tokio::time::sleep(std::time::Duration::from_millis(600)).await;

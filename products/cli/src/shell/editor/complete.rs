@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::keywords::{BEFORE_TABLES, FUNCTIONS, KEYWORDS, PRAGMAS};
-use super::{commands, dot};
+use crate::shell::{commands, dot};
 use crate::sql::lexer::Lexer;
 
 /// Tables and views, each with its columns.

@@ -97,7 +97,7 @@ enum Source {
 }
 
 /// A session that follows the leader across failovers. See the [module documentation](self).
-pub struct ReconnectingSession {
+pub struct Connection {
     target: Target,
     source: Source,
     session: Option<Session>,
@@ -118,7 +118,7 @@ pub struct ReconnectingSession {
     notify: fn(&str),
 }
 
-impl ReconnectingSession {
+impl Connection {
     /// Finds the leader, or any server for stale reads, and opens the database.
     ///
     /// # Errors

@@ -4,6 +4,13 @@
 //! command or SQL up to the end of a statement. While a statement is incomplete, Enter starts a new line and a hint
 //! shows what is missing, so that the whole statement can be edited and is one history entry.
 
+pub(super) mod complete;
+mod external;
+mod highlight;
+mod history;
+mod keys;
+mod keywords;
+
 use std::borrow::Cow;
 use std::io;
 use std::path::PathBuf;
@@ -22,9 +29,8 @@ use rustyline::validate::{ValidationContext, ValidationResult, Validator};
 use rustyline::{CompletionType, Context, Event, EventHandler, Helper};
 use tokio::sync::oneshot;
 
-use super::complete::{Completion, Names, TableNames};
-use super::keys::Keys;
-use super::{external_editor, highlight, history};
+use self::complete::{Completion, Names, TableNames};
+use self::keys::Keys;
 use crate::cluster;
 use crate::error::{Error, Result};
 use crate::sql::Splitter;
@@ -171,14 +177,14 @@ impl PromptLoop {
             let PromptInput::Text(text) = &typed else {
                 return Ok(typed);
             };
-            if !external_editor::is_requested(text) {
+            if !external::is_requested(text) {
                 if text.trim_start().starts_with(|first| first != '.') {
                     self.last_statement.clone_from(text);
                 }
                 return self.remember(text).map(|()| typed);
             }
             edited.clear();
-            match external_editor::edit(&self.last_statement) {
+            match external::edit(&self.last_statement) {
                 Ok(text) => (self.last_statement, edited) = (text.clone(), text),
                 Err(error) => eprintln!("-- nothing was edited: {error}"),
             }
