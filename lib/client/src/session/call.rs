@@ -13,7 +13,7 @@ use crate::sql::{Effect, Outline};
 /// The SQL of a prepared statement, which is examined only once.
 #[derive(Debug)]
 pub(crate) struct PreparedSql {
-    pub(crate) text: Box<str>,
+    pub(crate) text: Arc<str>,
     pub(crate) outline: Outline,
 }
 

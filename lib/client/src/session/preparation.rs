@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use ferrolite_wire::{COUNTED_TEXT_FLAGS, Request, Response};
+use hashlink::LinkedHashMap;
 
 use super::{PreparedSql, Session};
 use crate::Error;
@@ -44,7 +45,7 @@ pub(super) struct Preparations {
     /// The setup, until it has succeeded.
     setup: Option<Arc<str>>,
     /// The statement cache, with the most recently used statement last.
-    statements: Vec<Prepared>,
+    statements: LinkedHashMap<Arc<str>, Prepared>,
     /// The last request that was begun.
     pending: Option<Pending>,
 }
@@ -54,7 +55,7 @@ impl Preparations {
         Self {
             db: None,
             setup,
-            statements: Vec::new(),
+            statements: LinkedHashMap::new(),
             pending: None,
         }
     }
@@ -72,8 +73,7 @@ impl Session {
 
     /// Returns the cached SQL if the statement is already prepared.
     pub(crate) fn known(&self, sql: &str) -> Arc<PreparedSql> {
-        let mut latest_first = self.preparations.statements.iter().rev();
-        let known = latest_first.find(|known| *known.sql.text == *sql);
+        let known = self.preparations.statements.get(sql);
         known.map_or_else(|| PreparedSql::new(sql), |known| Arc::clone(&known.sql))
     }
 
@@ -125,14 +125,10 @@ impl Session {
     ) -> Result<Result<(u32, u64), Response>, CallError> {
         loop {
             let cache = &mut self.preparations.statements;
-            let is_same = |it: &Prepared| Arc::ptr_eq(&it.sql, sql) || it.sql.text == sql.text;
-            if let Some(at) = cache.iter().rposition(is_same) {
-                let known = cache.remove(at);
-                let found = (known.id, known.params);
-                cache.push(known);
-                return Ok(Ok(found));
+            if let Some(known) = cache.to_back(&sql.text) {
+                return Ok(Ok((known.id, known.params)));
             }
-            let (request, pending) = match cache.first() {
+            let (request, pending) = match cache.values().next() {
                 Some(&Prepared { id: stmt, .. }) if cache.len() >= MAX_PREPARED_STATEMENTS => {
                     (Request::Finalize { db, stmt }, Pending::Finalize)
                 }
@@ -179,10 +175,12 @@ impl Session {
                 return Err(failure);
             }
             (Some(Pending::Prepare(sql)), Response::Statement { id, params, .. }) => {
-                preparations.statements.push(Prepared { sql, id, params });
+                preparations
+                    .statements
+                    .insert(Arc::clone(&sql.text), Prepared { sql, id, params });
             }
             (Some(Pending::Finalize), response) => {
-                preparations.statements.remove(0);
+                preparations.statements.pop_front();
                 if response != Response::Empty {
                     return Err(response);
                 }
