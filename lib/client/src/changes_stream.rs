@@ -89,7 +89,7 @@ pub struct ChangeEvent {
     /// The position in the feed. Store the [`full_position`](Self::full_position) to resume after this change.
     pub position: Position,
     /// The history of the position, or `None` if the stream reports bare positions: it started at one, or the server runs with
-    /// `--change-positions index` or is of an earlier release.
+    /// `--change-positions index`.
     pub history: Option<History>,
     /// The commit time on the leader's clock, in microseconds since the Unix epoch.
     pub time: u64,
@@ -137,8 +137,6 @@ pub struct ChangeStream {
     /// The current position, once a server has reported one.
     position: Option<FullPosition>,
     connection: Option<Connection>,
-    /// Whether messages on this connection are prefixed with their history.
-    has_history: bool,
     /// Whether the histories are hidden from the caller, because the stream began without one.
     is_bare: bool,
     /// Whether the server of the last message is configured to report no histories.
@@ -181,7 +179,6 @@ impl Client {
             options,
             position: None,
             connection: None,
-            has_history: false,
             ready: VecDeque::new(),
             has_ended: false,
             has_failed: false,
@@ -272,8 +269,7 @@ impl ChangeStream {
 
     /// Connects to a server that has the next changes.
     async fn connect(&mut self) -> Result<()> {
-        let (connection, has_history, first) = Search::new(self).run().await?;
-        self.has_history = has_history;
+        let (connection, first) = Search::new(self).run().await?;
         self.take(first)?;
         self.connection = Some(connection);
         Ok(())
@@ -296,13 +292,10 @@ impl ChangeStream {
         let Response::Changes { more, mut changes } = answer else {
             return Err(unexpected(&self.request(), &answer));
         };
-        let history = match self.has_history {
-            true => History::take(&mut changes).map_err(Error::Encode)?,
-            false => None,
-        };
+        let history = History::take(&mut changes).map_err(Error::Encode)?;
         let some = Changes::decode(&changes).map_err(Error::Encode)?;
         self.is_bare |= self.position.is_none() && history.is_none();
-        self.is_index_only = self.has_history && history.is_none();
+        self.is_index_only = history.is_none();
         let position = some.position();
         if some.changes.is_empty() && self.position() < Some(position) {
             self.position = Some(FullPosition { position, history });
@@ -340,7 +333,6 @@ impl Stream for ChangeStream {
                     ready: VecDeque::new(),
                     pending: None,
                     position: this.position,
-                    has_history: this.has_history,
                     is_bare: this.is_bare,
                     is_index_only: this.is_index_only,
                     has_ended: false,
@@ -377,13 +369,13 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the connection, whether its messages carry a history, and the first message.
-    async fn run(mut self) -> Result<(Connection, bool, Response)> {
+    /// Returns the connection and the first message.
+    async fn run(mut self) -> Result<(Connection, Response)> {
         loop {
             let mut connection = self.connect().await?;
             let error = match self.begin(&mut connection).await {
-                Ok((has_history, first)) => return Ok((connection, has_history, first)),
-                // Final: a server of an earlier release would accept the position without a check.
+                Ok(first) => return Ok((connection, first)),
+                // Final, because all servers have the same history.
                 Err(Error::Server { code, message }) if code == ErrorCode::RANGE_HISTORY => {
                     let code = ErrorCode::RANGE_CHANGES;
                     return Err(Error::Server { code, message });
@@ -395,10 +387,15 @@ impl<'a> Search<'a> {
                 Some(ErrorCode::IOERR_NOT_LEADER) if self.tried.is_empty() => {
                     self.stream.pool.servers.not_leader(&address);
                 }
-                Some(ErrorCode::RANGE_CHANGES | ErrorCode::PARSE | ErrorCode::IOERR_NOT_LEADER) => {
+                Some(ErrorCode::RANGE_CHANGES | ErrorCode::IOERR_NOT_LEADER) => {
                     self.tried.insert(address);
                     self.first_error.get_or_insert(error);
                     continue;
+                }
+                Some(ErrorCode::PARSE) => {
+                    return Err(Error::Misuse(
+                        "the server is dqlite, which has no change data capture",
+                    ));
                 }
                 _ if error.is_retryable() => {}
                 _ => return Err(error),
@@ -410,21 +407,13 @@ impl<'a> Search<'a> {
     }
 
     /// Requests the feed from one server.
-    async fn begin(&self, connection: &mut Connection) -> Result<(bool, Response)> {
+    async fn begin(&self, connection: &mut Connection) -> Result<Response> {
         let stream = self.stream;
         let from = stream
             .position
             .map_or(stream.options.history, |full| full.history);
-        let has_history = match connection.ask(&Request::History { from }).await? {
-            Response::Position(_) => true,
-            // A server of an earlier release does not support the request.
-            Response::Failure { code, message } if code != ErrorCode::PARSE => {
-                return Err(Error::Server { code, message });
-            }
-            _ => false,
-        };
-        let first = connection.ask(&stream.request()).await?;
-        Ok((has_history, check(first)?))
+        check(connection.ask(&Request::History { from }).await?)?;
+        check(connection.ask(&stream.request()).await?)
     }
 
     /// Connects to the leader if it has not been tried, or else to another server.
@@ -440,14 +429,8 @@ impl<'a> Search<'a> {
         let found = pool
             .servers
             .find_reader(&pool.config, None, &self.tried, self.deadline);
-        found.await.map_err(|error| match self.first_error.take() {
-            Some(first_error) if first_error.server_code() == Some(ErrorCode::PARSE) => {
-                Error::Misuse(
-                    "the servers run an earlier release without change data capture; upgrade them",
-                )
-            }
-            Some(first_error) => first_error,
-            None => error,
-        })
+        found
+            .await
+            .map_err(|error| self.first_error.take().unwrap_or(error))
     }
 }

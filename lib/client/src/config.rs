@@ -138,7 +138,7 @@ impl Builder {
     }
 
     /// Sets how long a connection may be silent before it is considered lost. This does not limit statements, because a
-    /// busy server sends two heartbeats per second. With dqlite and older releases it applies to TCP keepalive.
+    /// busy server sends two heartbeats per second. With dqlite it applies to TCP keepalive.
     /// Minimum: 1 s. Default: 3 s.
     pub fn silence_timeout(mut self, timeout: Duration) -> Self {
         self.config.silence_timeout = timeout.max(2 * heartbeat::INTERVAL);

@@ -1,7 +1,7 @@
 //! Keeps a client with its cluster, although another one may get the address of a former member.
 //!
 //! `recover` and a restore create a new cluster too. A client accepts such a successor if no server of its own cluster responds, and if
-//! it answers at a configured address that had not left the cluster. dqlite and earlier releases name no cluster, and are always accepted.
+//! it answers at a configured address that had not left the cluster. dqlite names no cluster, and is always accepted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! | server | the connection fails when |
 //! |---|---|
 //! | sends [heartbeats](ferrolite_wire::heartbeat) | nothing arrives for the silence timeout |
-//! | sends none (dqlite or an older release) | TCP gets no acknowledgement for the silence timeout, or a response takes [`FALLBACK_TIMEOUT`] |
+//! | sends none (dqlite) | TCP gets no acknowledgement for the silence timeout, or a response takes [`FALLBACK_TIMEOUT`] |
 //!
 //! A response timeout that the application has set applies in both cases.
 

@@ -212,8 +212,7 @@ impl StaleClient {
     /// not apply. For [`Client::follower_reads`], the leader lists them.
     ///
     /// # Errors
-    /// Returns [`Error::NoServer`] if no server responds within the retry deadline. Returns [`Error::Server`] if there
-    /// is no leader and all servers are of an older release, in which only the leader lists databases.
+    /// Returns [`Error::NoServer`] if no server responds within the retry deadline.
     pub async fn databases(&self) -> Result<Vec<DatabaseInfo>> {
         if let Some(spread) = &self.spread {
             return spread.leader.databases().await;

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use ferrolite_wire::changes::FullPosition;
-use ferrolite_wire::{ErrorCode, Request, Response};
+use ferrolite_wire::{Request, Response};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::admin::Retry;
@@ -95,21 +95,20 @@ impl Client {
     /// Like [`import`](Self::import), with conversion options.
     ///
     /// # Errors
-    /// Same as [`import`](Self::import). Servers of earlier releases do not support conversion options.
+    /// Same as [`import`](Self::import).
     pub async fn import_with(
         &self,
         options: &ImportOptions,
         conversion: &ConversionOptions,
         source: impl AsyncRead + Unpin,
-        mut progress: impl FnMut(ImportProgress),
+        progress: impl FnMut(ImportProgress),
     ) -> Result<()> {
-        let mut session = self.upload(options, source, &mut progress).await?;
-        session.prepare(conversion, &mut progress).await?;
-        session.commit().await
+        let import = self.import_with_report(options, conversion, false, source, progress);
+        import.await.map(drop)
     }
 
-    /// Like [`import_with`](Self::import_with), and returns a description of each change that the server has made, or
-    /// `None` if its release does not report them. With `skip_unsupported`, the server omits unsupported objects instead
+    /// Like [`import_with`](Self::import_with), and returns a description of each change that the server has made. The
+    /// result is never `None`. With `skip_unsupported`, the server omits unsupported objects instead
     /// of rejecting the file.
     ///
     /// # Errors
@@ -129,15 +128,7 @@ impl Client {
             without: conversion.without.clone(),
         };
         let notes = session.poll(&request, &mut progress).await?;
-        if notes.is_none() {
-            if skip_unsupported {
-                return Err(Error::Misuse(
-                    "the server runs an earlier release that cannot skip unsupported objects; upgrade it",
-                ));
-            }
-            session.prepare(conversion, &mut progress).await?;
-        }
-        session.commit().await.map(|()| notes)
+        session.commit().await.map(|()| Some(notes))
     }
 
     /// Starts an import and sends its pages.
@@ -236,43 +227,19 @@ impl Client {
 struct SingleUseSession(PooledSession);
 
 impl SingleUseSession {
-    /// Waits until the server has validated the import and, if necessary, converted it.
-    async fn prepare(
-        &mut self,
-        conversion: &ConversionOptions,
-        progress: &mut impl FnMut(ImportProgress),
-    ) -> Result<()> {
-        let request = Request::PrepareImport {
-            lossy: conversion.lossy,
-            without: conversion.without.clone(),
-        };
-        // A server of an earlier release validates at commit and does not convert.
-        if self.poll(&request, progress).await?.is_none()
-            && *conversion != ConversionOptions::default()
-        {
-            return Err(Error::Misuse(
-                "the server runs an earlier release that cannot modify a database during import; upgrade it",
-            ));
-        }
-        Ok(())
-    }
-
-    /// Repeats a request until its work is complete. Returns the server's notes, or `None` if it does not know the request.
+    /// Repeats a request until the server has validated the import and, if necessary, converted it. Returns the server's notes.
     async fn poll(
         &mut self,
         request: &Request,
         progress: &mut impl FnMut(ImportProgress),
-    ) -> Result<Option<Vec<String>>> {
+    ) -> Result<Vec<String>> {
         loop {
             match self.0.connection.ask(request).await? {
                 Response::Result {
                     last_insert_id: total,
                     rows_affected: done,
                 } if done < total => progress(ImportProgress::Converting { done, total }),
-                Response::Result { .. } => return Ok(Some(Vec::new())),
-                Response::Notes(notes) => return Ok(Some(notes)),
-                Response::Failure { code, .. } if code == ErrorCode::PARSE => return Ok(None),
-                Response::Empty => return Ok(None),
+                Response::Notes(notes) => return Ok(notes),
                 other => return Err(unexpected(request, &other)),
             }
         }
@@ -332,7 +299,7 @@ impl Export {
     /// The position in the change feed that the export corresponds to: the export has every change up to it and none after it.
     /// Call this after the last pages, and pass the result to [`ChangesOptions::after`](crate::ChangesOptions::after).
     ///
-    /// Returns none if the server reports no position, as those of earlier releases do.
+    /// Returns `None` if the server reports no position.
     ///
     /// # Errors
     /// [`Error::Misuse`] before the last pages were read, and [`Error::ConnectionLost`].
@@ -345,10 +312,7 @@ impl Export {
         }
         match connection.ask(&Request::ExportPosition).await? {
             Response::Position(position) => Ok(position),
-            Response::Failure { code, message } if code != ErrorCode::PARSE => {
-                Err(Error::Server { code, message })
-            }
-            _ => Ok(None),
+            other => Err(unexpected(&Request::ExportPosition, &other)),
         }
     }
 

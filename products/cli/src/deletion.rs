@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal, Write};
 
 use anstream::println;
 use clap::Args;
-use ferrolite_client::{Client, DatabaseInfo, ErrorCode};
+use ferrolite_client::{Client, DatabaseInfo};
 
 use crate::cluster;
 use crate::error::{Error, Result};
@@ -91,14 +91,8 @@ pub async fn find(client: &Client, name: &str) -> Result<DatabaseInfo> {
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
 pub async fn delete(client: &Client, name: &str) -> Result<()> {
-    match client.drop_database(name).await {
-        Err(error) if error.server_code() == Some(ErrorCode::PARSE) => Err(Error::advised(
-            format!("cannot delete {name}: the leader does not support deleting databases"),
-            "the leader runs an older version of Ferrolite: upgrade it, or transfer leadership to a newer node \
-             with: ferrolite cluster transfer NODE",
-        )),
-        deleted => deleted.map_err(Error::client(format!("cannot delete {name}"))),
-    }
+    let deleted = client.drop_database(name).await;
+    deleted.map_err(Error::client(format!("cannot delete {name}")))
 }
 
 /// Asks the user to confirm a deletion by typing `expected`. `refusal` begins the error if there is no terminal.

@@ -111,7 +111,7 @@ async fn ask(builder: Builder, address: String) -> Result<Vec<Statement>, String
             Ok(Response {
                 statements: Some(statements),
             }) => return Ok(statements),
-            _ => "its release does not report them; see its status page".to_owned(),
+            _ => "its response has no statistics".to_owned(),
         },
         Ok(Err(error)) => error.to_string(),
         Err(_) => "no answer".to_owned(),

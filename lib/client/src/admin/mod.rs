@@ -332,7 +332,7 @@ impl Node {
     }
 
     /// Returns a JSON object whose `statements` are the server's statement statistics, for the databases that the client may read.
-    /// Releases before 0.2 omit that key. This is a Ferrolite extension.
+    /// This is a Ferrolite extension.
     ///
     /// # Errors
     /// Same as [`leader`](Self::leader).

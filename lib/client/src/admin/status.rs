@@ -6,8 +6,7 @@ use crate::{Client, Error, Leader, Node, Result, Role};
 
 /// The status of one server.
 ///
-/// An optional field is `None` if the server is of an earlier release, or if the client has not logged in and may see
-/// only the server's identity and the leader.
+/// An optional field is `None` if the client has not logged in and may see only the server's identity and the leader.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[non_exhaustive]
 pub struct Status {

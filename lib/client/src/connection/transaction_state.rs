@@ -1,6 +1,6 @@
 //! Tracks whether the server has a transaction open on a connection.
 //!
-//! Ferrolite [reports](ferrolite_wire::state_report) that. With dqlite and older releases, the state is inferred from the
+//! Ferrolite [reports](ferrolite_wire::state_report) that. With dqlite, the state is inferred from the
 //! statements that succeed. It becomes unknown before a statement that may change it is sent, so neither a failure nor a
 //! cancellation can leave a wrong one behind.
 

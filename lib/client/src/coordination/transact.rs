@@ -12,7 +12,7 @@ use ferrolite_sql_text::transaction::BEGIN_CONCURRENT;
 
 use super::retry::{RetryBudget, is_transient};
 use crate::losses::Losses;
-use crate::{Client, Error, ErrorCode, Result, Transaction, TransactionMode};
+use crate::{Client, Error, Result, Transaction, TransactionMode};
 
 /// After this many attempts, a concurrent transaction takes the write lock.
 const CONCURRENT_ATTEMPTS: u8 = 3;
@@ -61,7 +61,7 @@ impl Client {
     }
 
     /// Like [`transact`](Self::transact), with BEGIN CONCURRENT: `body` holds no lock, and runs again if a transaction that has committed
-    /// meanwhile has changed one of its results. The fourth attempt takes the write lock, and so does each with a node of an earlier release.
+    /// meanwhile has changed one of its results. The fourth attempt takes the write lock.
     ///
     /// New rowids can have gaps, and commit out of order.
     ///
@@ -135,12 +135,6 @@ impl<'a> Attempts<'a> {
                 Ok(transaction) => {
                     self.concurrent = self.concurrent.map(|left| left.saturating_sub(1));
                     return Ok(transaction.guarded());
-                }
-                Err(error)
-                    if self.concurrent > Some(0)
-                        && error.server_code() == Some(ErrorCode::AUTH) =>
-                {
-                    self.concurrent = Some(0);
                 }
                 // The wait for a leader or a connection has already taken the whole retry deadline.
                 Err(error @ (Error::NoLeader { .. } | Error::PoolExhausted { .. })) => {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use ferrolite_client::changes::{Change, Changes, Position};
+use ferrolite_client::changes::{Change, Changes, History, Position};
 use ferrolite_client::{ChangesFrom, ChangesOptions, Client, Error, ErrorCode};
 use ferrolite_wire::{Request, Response};
 
@@ -20,7 +20,7 @@ fn changes(index: u64, count: u64, more: bool) -> Act {
             .collect(),
         ..Changes::default()
     };
-    let changes = changes.encode().unwrap();
+    let changes = History::prepend(None, &changes.encode().unwrap());
     Act::Answer(Response::Changes { more, changes })
 }
 
@@ -93,7 +93,7 @@ async fn another_server_may_have_it() {
             let is_asked = matches!(request, Request::Changes { .. });
             is_asked.then(|| match has_it {
                 true => vec![changes(5, 1, false)],
-                false => refused(ErrorCode::PARSE),
+                false => refused(ErrorCode::IOERR_NOT_LEADER),
             })
         })
         .await;
@@ -110,44 +110,41 @@ async fn another_server_may_have_it() {
     }
 }
 
-/// Servers of an earlier release do not support the request, and the error explains this.
+/// dqlite does not support the request, and the error explains this.
 #[tokio::test]
 async fn servers_that_do_not_know_it() {
     let leadership = Leadership::default();
     let server = Server::start(&leadership, |_, request| {
-        let is_asked = matches!(request, Request::Changes { .. });
+        let is_asked = matches!(request, Request::History { .. });
         is_asked.then(|| refused(ErrorCode::PARSE))
     })
     .await;
     let client = client(&[&server]).await;
     match client.changes(ChangesOptions::default()).await {
-        Err(Error::Misuse(message)) => assert!(message.contains("earlier release")),
+        Err(Error::Misuse(message)) => assert!(message.contains("dqlite")),
         other => panic!("{other:?}"),
     }
 }
 
-/// The rejection of a position from another history is final, because a server of an earlier release would accept it
-/// unchecked.
+/// The rejection of a position from another history is final.
 #[tokio::test]
 async fn another_history_is_final() {
     let leadership = Leadership::default();
     let leader = Server::start(&leadership, |_, request| match request {
-        Request::History { from: Some(_) } => Some(vec![Act::Answer(Response::Position(None))]),
         Request::Changes { .. } => Some(refused(ErrorCode::RANGE_HISTORY)),
         _ => None,
     })
     .await;
-    let released = Server::start(&leadership, |_, request| match request {
-        Request::History { .. } => Some(refused(ErrorCode::PARSE)),
+    let follower = Server::start(&leadership, |_, request| match request {
         Request::Changes { .. } => Some(vec![changes(5, 1, false)]),
         _ => None,
     })
     .await;
-    let client = client(&[&leader, &released]).await;
+    let client = client(&[&leader, &follower]).await;
     let options = ChangesOptions::after("4@00000001.00000002".parse().unwrap());
     let error = client.changes(options).await.unwrap_err();
     assert!(error.are_changes_gone(), "{error}");
-    assert_eq!(asked(&released), []);
+    assert_eq!(asked(&follower), []);
 }
 
 /// As a `Stream`, the feed survives cancelled polls and reconnects, and ends after a permanent error.

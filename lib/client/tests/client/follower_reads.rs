@@ -76,7 +76,7 @@ async fn servers_take_turns() {
     }
 }
 
-/// The leader serves what a follower cannot: one of dqlite or an older release, a partitioned one, or one that fails.
+/// The leader serves what a follower cannot: one of dqlite, a partitioned one, or one that fails.
 #[tokio::test]
 async fn falls_back_to_the_leader() {
     for (at_open, acts) in [

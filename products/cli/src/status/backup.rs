@@ -41,12 +41,7 @@ impl States<'_> {
                 return Some((reason.to_owned(), behind));
             }
         }
-        // Earlier releases neither assess the backup nor announce that they have one.
         let leading = self.leading()?;
-        if leading.get("backup_health").is_none() && text(leading, "/backup/trouble").is_some() {
-            let behind = number(leading, "/backup/behind_seconds");
-            return Some(("uploads are failing".to_owned(), behind));
-        }
         let mut members = self.all.iter().filter(|it| follows(it));
         let is_stopped =
             leading.get("backup") == Some(&Json::Null) && members.any(|it| has_backup(it));
@@ -149,11 +144,10 @@ mod tests {
         (states.stop().is_some(), states.lines())
     }
 
-    /// The states of b516837 have no assessment.
     #[test]
-    fn leaders_of_earlier_releases() {
+    fn each_state_has_its_line() {
         let idle = || json!({ "backup": { "place": "b", "ships": false } });
-        let failing = json!({ "backup": { "place": "b", "ships": true, "behind_seconds": 4, "trouble": "refused" } });
+        let failing = json!({ "backup": { "place": "b", "ships": true, "behind_seconds": 4, "trouble": "refused" }, "backup_health": { "stopped": "uploads are failing" } });
         let none = || json!({ "backup": null });
         for (leader, nodes, is_stopped, line) in [
             (

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::error::Error;
 use crate::probe::ClusterProbe;
 
-/// The error if the nodes report different cluster ids. A node that has not joined yet, or is of an older release, reports none.
+/// The error if the nodes report different cluster ids. A node that has not joined yet reports none.
 pub(super) fn clusters(probe: &ClusterProbe) -> Option<Error> {
     let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for answer in &probe.answers {

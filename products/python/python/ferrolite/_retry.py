@@ -31,10 +31,6 @@ class Retries:
 
     def pause_after(self, error: BaseException | None) -> float | None:
         """Returns the seconds to wait before the next attempt, or None if there must be none."""
-        if self.mode == "CONCURRENT" and str(error).startswith("not authorized") and "BEGIN CONCURRENT" in str(error):
-            # The leader is of an earlier release.
-            self._is_concurrent = False
-            return 0
         self._failures += 1
         is_busy = isinstance(error, OperationalError) and error.sqlite_errorcode & 0xFF == SQLITE_BUSY
         if not is_busy and not isinstance(error, (TransactionAbortedError, UnavailableError)):

@@ -1,10 +1,8 @@
 //! Concurrent transactions with retries.
 
-use ferrolite_client::ErrorCode;
 use ferrolite_sql_text::transaction::BEGIN_CONCURRENT;
 use sqlx_core::Result;
 
-use crate::error::cause;
 use crate::{ErrorExt, FerroliteConnection, FerrolitePool};
 
 /// After this many attempts, the transaction takes the write lock.
@@ -22,15 +20,7 @@ pub async fn transact_concurrent<T>(
     body: impl AsyncFnOnce(&mut FerroliteConnection) -> Result<T> + Clone,
 ) -> Result<T> {
     for _ in 0..CONCURRENT_ATTEMPTS {
-        let mut transaction = match pool.begin_with(BEGIN_CONCURRENT).await {
-            // The leader is of an earlier release.
-            Err(error)
-                if cause(&error).and_then(|it| it.server_code()) == Some(ErrorCode::AUTH) =>
-            {
-                break;
-            }
-            begun => begun?,
-        };
+        let mut transaction = pool.begin_with(BEGIN_CONCURRENT).await?;
         let result = match body.clone()(&mut transaction).await {
             Ok(value) => transaction.commit().await.map(|()| value),
             Err(error) => Err(error),

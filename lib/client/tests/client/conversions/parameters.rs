@@ -196,7 +196,7 @@ async fn integers_read_as_floats_if_exact() {
     assert_eq!(singles, [Some(0.0), None, Some(0.1), None]);
 }
 
-/// dqlite and older releases lack counted text.
+/// dqlite and 0.3.0 lack counted text.
 #[tokio::test]
 async fn a_server_without_counted_text_is_explained() {
     use crate::scripted::{Act, Leadership, Server};

@@ -92,10 +92,8 @@ impl Leadership {
             },
             Request::Query { .. } | Request::QuerySql { .. } => rows(&[], false),
             // No conversion is needed.
-            Request::PrepareImport { .. } => Response::Result {
-                last_insert_id: 1,
-                rows_affected: 1,
-            },
+            Request::ConvertImport { .. } => Response::Notes(Vec::new()),
+            Request::History { .. } | Request::ExportPosition => Response::Position(None),
             _ => Response::Empty,
         }
     }

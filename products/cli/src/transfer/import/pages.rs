@@ -11,7 +11,6 @@ use tokio::io::{AsyncRead, AsyncSeekExt, ReadBuf};
 
 use super::already_exists;
 use crate::error::{Error, Result};
-use crate::sql::virtual_table::CONVERSION_NOTE;
 use crate::transfer::{header, rate, warn};
 use crate::{cluster, progress};
 
@@ -104,30 +103,10 @@ pub(in crate::transfer) async fn load(
         ))(other),
     })?;
     let summary = rate(found.total_bytes(), started.elapsed());
-    match notes {
-        Some(notes) => notes.iter().for_each(|note| warn(note)),
-        None => warn_of_converted_tables(&client.with_database(database)).await,
-    }
+    notes.iter().flatten().for_each(|note| warn(note));
     let broken = super::triggers::warnings(&client.with_database(database)).await;
     broken.iter().for_each(|warning| warn(warning));
     Ok(summary)
-}
-
-/// Reports the full-text tables that a server without conversion reports has turned into ordinary tables.
-async fn warn_of_converted_tables(client: &Client) {
-    let sql = "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND instr(sql, ?)";
-    let tables = client
-        .query::<(String, String)>(sql, (CONVERSION_NOTE,))
-        .await;
-    // The import has succeeded even if this query fails.
-    for (name, sql) in tables.unwrap_or_default() {
-        let note = sql.split_once(CONVERSION_NOTE);
-        if let Some((reason, _)) = note.and_then(|(_, rest)| rest.split_once(" */")) {
-            let warning =
-                format!("{name} is now an ordinary table without a full-text index: {reason}");
-            warn(&warning);
-        }
-    }
 }
 
 /// A reader that fails at the end if the database file was modified in the meantime, because its pages would be
