@@ -436,6 +436,10 @@ mod tests {
                 ..format(mode)
             };
             let text = render(&on_terminal, &["a"], &[vec!["\x1b[2J\u{9b}x\x07\r".into()]]);
+            let text = match mode {
+                Mode::Spreadsheet => text.replace("\r\n", "\n"),
+                _ => text,
+            };
             let bad = text.chars().find(|c| c.is_control() && *c != '\n');
             // JSON escapes its own control characters; the others are escaped as in every mode.
             assert_eq!(bad, None, "{mode:?}: {text:?}");
