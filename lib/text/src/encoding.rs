@@ -5,7 +5,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::{Error, Utf16};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+
+use crate::Error;
 
 /// The size limit. The largest legitimate files are certificate revocation lists.
 const MAX_MIB: u64 = 256;
@@ -46,17 +48,36 @@ pub fn read_lossy(path: &Path) -> io::Result<String> {
 /// Whether the bytes begin with the byte order mark of UTF-8 or UTF-16.
 #[must_use]
 pub fn has_byte_order_mark(bytes: &[u8]) -> bool {
-    byte_order_mark_bytes(bytes) > 0
+    Encoding::for_bom(bytes).is_some()
 }
 
-/// Returns the length of a leading byte order mark, or 0.
+/// Tells UTF-16 from UTF-8 by the start of a text. Also returns the length of the byte order mark, which is optional.
 #[must_use]
-pub fn byte_order_mark_bytes(bytes: &[u8]) -> usize {
-    match bytes {
-        [0xef, 0xbb, 0xbf, ..] => 3,
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => 2,
-        _ => 0,
-    }
+pub fn detect(start: &[u8]) -> (&'static Encoding, usize) {
+    Encoding::for_bom(start).unwrap_or_else(|| (unmarked_utf16(start).unwrap_or(UTF_8), 0))
+}
+
+/// ASCII characters have a zero byte in UTF-16. Text in any script begins with one, or ends its lines with one. Stray zero
+/// bytes in other text do neither. No detection library recognizes UTF-16 without a mark.
+fn unmarked_utf16(start: &[u8]) -> Option<&'static Encoding> {
+    let pairs = start.as_chunks().0;
+    let is_ascii = |unit: &u16| (1..0x80).contains(unit);
+    let orders = [
+        (UTF_16LE, u16::from_le_bytes as fn([u8; 2]) -> u16),
+        (UTF_16BE, u16::from_be_bytes),
+    ];
+    let (encoding, units, ascii) = orders
+        .map(|(encoding, unit)| (encoding, pairs.iter().copied().map(unit)))
+        .map(|(encoding, units)| (encoding, units.clone(), units.filter(is_ascii).count()))
+        .into_iter()
+        .max_by_key(|(.., ascii)| *ascii)?;
+    // The bytes of a line end also occur in other characters.
+    let ends_lines = |end: &u8| {
+        let ends = units.clone().filter(|unit| *unit == u16::from(*end));
+        4 * ends.count() > start.iter().filter(|byte| *byte == end).count()
+    };
+    let is_text = is_ascii(&units.clone().next()?) || b"\n\r".iter().any(ends_lines);
+    (is_text && ascii >= pairs.len().min(2)).then_some(encoding)
 }
 
 /// Decodes UTF-8 or UTF-16, removes byte order marks, and converts line endings to LF.
@@ -75,11 +96,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, Error> {
 /// comments, so a file in a legacy code page is accepted if its settings are ASCII.
 #[must_use]
 pub fn decode_lossy(bytes: &[u8]) -> String {
-    let replaced = |decoded: Option<char>| decoded.unwrap_or(REPLACEMENT_CHARACTER);
-    let text = match Utf16::detect(bytes) {
-        Some(utf16) => utf16.characters(bytes).map(replaced).collect(),
-        None => String::from_utf8_lossy(bytes),
-    };
+    let (text, _) = detect(bytes).0.decode_without_bom_handling(bytes);
     // The `copy` command of Windows appends Ctrl-Z, and concatenated files have a byte order mark each.
     text.trim_start_matches('\u{feff}')
         .trim_end_matches('\u{1a}')
@@ -106,6 +123,25 @@ mod tests {
                     assert_eq!(has_byte_order_mark(&bytes), !mark.is_empty());
                 }
             }
+        }
+    }
+
+    #[test]
+    fn utf16_needs_no_byte_order_mark() {
+        for text in ["a", "#上\nb", "名,市\n1,京", "一,二\r1,2\r", "上海\n不上\n"] {
+            let little = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+            let big = Vec::from_iter(text.encode_utf16().flat_map(u16::to_be_bytes));
+            assert_eq!(detect(&little), (UTF_16LE, 0), "{text}");
+            assert_eq!(detect(&big), (UTF_16BE, 0), "{text}");
+        }
+        for text in [
+            "",
+            "名,市",
+            "a,b\nx\0,y\n1,2\n",
+            "a\0,b\n1,2\n",
+            "ab\nc\n\0\0\0\0\0",
+        ] {
+            assert_eq!(detect(text.as_bytes()), (UTF_8, 0), "{text:?}");
         }
     }
 

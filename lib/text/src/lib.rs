@@ -2,7 +2,7 @@
 //!
 //! Input means what its author intended, or it is rejected with its line number.
 //!
-//! - [`read`] and [`decode`] handle encodings, byte order marks and line endings. [`Utf16`] also decodes streams.
+//! - [`read`] and [`decode`] handle encodings, byte order marks and line endings. [`detect`] finds the encoding of a stream.
 //! - [`ini`] parses the quotes and comments of `name = value` lines.
 //! - [`json`] accepts comments and trailing commas in JSON.
 //! - [`expand`] resolves `~` and environment variables.
@@ -17,14 +17,13 @@ mod encoding;
 pub mod expand;
 pub mod ini;
 pub mod json;
-mod utf16;
 
 use std::{fmt, io};
 
 pub use encoding::{
-    byte_order_mark_bytes, decode, decode_lossy, has_byte_order_mark, read, read_bytes, read_lossy,
+    decode, decode_lossy, detect, has_byte_order_mark, read, read_bytes, read_lossy,
 };
-pub use utf16::Utf16;
+pub use encoding_rs;
 
 /// An invalid line.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,21 +1,18 @@
 //! Incremental decoding of an uploaded script in UTF-8 or UTF-16, with or without a byte order mark.
 
-use ferrolite_text::{Utf16, byte_order_mark_bytes};
+use ferrolite_text::encoding_rs::{self, DecoderResult, UTF_8};
 
 use crate::refusal::Refusal;
 
-#[derive(Debug, Clone, Copy)]
-enum Encoding {
-    Utf8,
-    Utf16(Utf16),
-}
+/// SQL starts with ASCII characters, of which this many bytes identify the encoding.
+const START_BYTES: usize = 8;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Decoder {
-    encoding: Option<Encoding>,
-    /// The start of a character that continues in the next chunk.
-    pending: Vec<u8>,
+    /// The first bytes, until there are enough to choose the decoder.
+    start: Vec<u8>,
+    decoder: Option<encoding_rs::Decoder>,
 }
 
 impl Decoder {
@@ -26,54 +23,31 @@ impl Decoder {
         is_last: bool,
         text: &mut String,
     ) -> Result<(), Refusal> {
-        self.pending.extend_from_slice(chunk);
-        let encoding = match self.encoding {
-            Some(encoding) => encoding,
-            None if self.pending.len() < 3 && !is_last => return Ok(()),
-            None => self.detect(),
+        let Some(decoder) = &mut self.decoder else {
+            self.start.extend_from_slice(chunk);
+            if self.start.len() < START_BYTES && !is_last {
+                return Ok(());
+            }
+            let start = std::mem::take(&mut self.start);
+            self.decoder = Some(ferrolite_text::detect(&start).0.new_decoder());
+            return self.decode(&start, is_last, text);
         };
-        let decoded = match encoding {
-            Encoding::Utf8 => utf8(&self.pending, text),
-            Encoding::Utf16(order) => utf16(&self.pending, order, text),
-        };
-        let decoded = decoded.filter(|bytes| !is_last || *bytes == self.pending.len());
-        let decoded = decoded.ok_or_else(|| {
-            Refusal::bad_request(match encoding {
-                Encoding::Utf8 => "request body is neither an SQLite file nor UTF-8 text; if it is compressed, decompress it",
-                Encoding::Utf16(_) => "request body is truncated or invalid UTF-16",
-            })
-        })?;
-        self.pending.drain(..decoded);
+        let room = decoder.max_utf8_buffer_length_without_replacement(chunk.len());
+        let mut part = String::with_capacity(room.unwrap_or_default());
+        let (result, _) = decoder.decode_to_string_without_replacement(chunk, &mut part, is_last);
+        let is_utf8 = decoder.encoding() == UTF_8;
+        // UTF-32 looks like UTF-16 with a NUL after each character.
+        if result != DecoderResult::InputEmpty || !is_utf8 && part.contains('\0') {
+            return Err(Refusal::bad_request(match is_utf8 {
+                true => {
+                    "request body is neither an SQLite file nor UTF-8 text; if it is compressed, decompress it"
+                }
+                false => "request body is truncated or invalid UTF-16",
+            }));
+        }
+        text.push_str(&part);
         Ok(())
     }
-
-    /// Consumes the byte order mark. SQL starts with an ASCII character, so a zero byte also identifies UTF-16.
-    fn detect(&mut self) -> Encoding {
-        let encoding = Utf16::detect(&self.pending).map_or(Encoding::Utf8, Encoding::Utf16);
-        self.pending.drain(..byte_order_mark_bytes(&self.pending));
-        *self.encoding.insert(encoding)
-    }
-}
-
-/// Returns the number of bytes decoded, or `None` for invalid input.
-fn utf8(bytes: &[u8], text: &mut String) -> Option<usize> {
-    let valid = match std::str::from_utf8(bytes) {
-        Ok(valid) => valid,
-        Err(error) if error.error_len().is_none() => bytes.utf8_chunks().next()?.valid(),
-        Err(_) => return None,
-    };
-    text.push_str(valid);
-    Some(valid.len())
-}
-
-/// Returns the number of bytes decoded, or `None` for invalid input.
-fn utf16(bytes: &[u8], order: Utf16, text: &mut String) -> Option<usize> {
-    let complete = bytes.get(..order.complete_bytes(bytes))?;
-    for character in order.characters(complete) {
-        // UTF-32 looks like UTF-16 with a NUL after each character.
-        text.push(character.filter(|character| *character != '\0')?);
-    }
-    Some(complete.len())
 }
 
 #[cfg(test)]
@@ -107,5 +81,7 @@ mod tests {
             }
         }
         assert_eq!(decode(b"SELECT '\xe4';", 4), None);
+        let utf32 = Vec::from_iter(sql.chars().map(u32::from).flat_map(u32::to_le_bytes));
+        assert_eq!(decode(&utf32, 1), None);
     }
 }

@@ -4,12 +4,15 @@ use std::io::{BufRead, Read};
 use std::path::Path;
 
 use super::encoding::Encoding;
-use super::options::{ExtraOptions, ImportOptions};
+use super::options::ImportOptions;
 use super::workbook;
 use crate::error::{Error, Result};
 use crate::input::{self, Contents, Input};
 use crate::render::cell;
 use crate::transfer::file_type::{ExpectedType, FileType};
+
+/// The length of the start from which an unknown encoding is guessed.
+const SAMPLE_BYTES: u64 = 256 << 10;
 
 /// A file with a known format and encoding.
 #[derive(Debug)]
@@ -59,20 +62,15 @@ impl Source {
     ///
     /// # Errors
     /// Fails if the file is unreadable, empty or not tabular.
+    #[cfg(test)]
     pub fn open(options: &ImportOptions) -> Result<Self> {
-        Self::new(
-            Input::open(path(options)?)?,
-            options,
-            &ExtraOptions::default(),
-            &|| true,
-        )
+        Self::new(Input::open(path(options)?)?, options, &|| true)
     }
 
     /// Consumes the input, which unlinks any temporary file: not even a killed import leaves it behind.
     pub(super) fn new(
         input: Input,
         options: &ImportOptions,
-        extra: &ExtraOptions,
         is_awaited: &dyn Fn() -> bool,
     ) -> Result<Self> {
         let name = input.name().to_owned();
@@ -87,7 +85,7 @@ impl Source {
         let content = match input.file_type() {
             FileType::Workbook("Excel") if input.start().starts_with(input::ZIP_MAGIC) => None,
             FileType::Json if options.separator.is_none() => Some(Content::Json {
-                array: extra.array.clone(),
+                array: options.array.clone(),
             }),
             FileType::Text => Some(delimited),
             // A table can begin like these types, so explicit options override the detection.
@@ -99,12 +97,12 @@ impl Source {
             FileType::Unknown if options.encoding.is_some() => Some(delimited),
             other => return Err(other.refuse(Path::new(&name), ExpectedType::Table)),
         };
-        if extra.sheet.is_some() && content.is_some() {
+        if options.sheet.is_some() && content.is_some() {
             return Err(Error::input(format!(
                 "--sheet does not apply, because {name} is not a workbook"
             )));
         }
-        if extra.array.is_some() && !matches!(content, Some(Content::Json { .. })) {
+        if options.array.is_some() && !matches!(content, Some(Content::Json { .. })) {
             return Err(Error::input(format!(
                 "--array does not apply, because {name} is not JSON"
             )));
@@ -123,7 +121,8 @@ impl Source {
                 mark_bytes,
             });
         }
-        let sheet = workbook::extract(contents, bytes, &name, extra.sheet.as_deref(), is_awaited)?;
+        let sheet =
+            workbook::extract(contents, bytes, &name, options.sheet.as_deref(), is_awaited)?;
         Ok(Self {
             name,
             encoding: Encoding::Utf8,
@@ -164,6 +163,16 @@ impl Source {
         Ok(start)
     }
 
+    /// Returns the lines near the start that are not UTF-8, and `field`. One value is often too short to identify its encoding.
+    fn undecodable_lines(&self, field: &[u8]) -> Vec<u8> {
+        let start = self.start(SAMPLE_BYTES).unwrap_or_default();
+        // The last line may end inside a character.
+        let lines = start.split_inclusive(|byte| b"\r\n".contains(byte));
+        let lines = lines.filter(|line| line.last().is_some_and(u8::is_ascii_control));
+        let lines = lines.filter(|line| str::from_utf8(line).is_err());
+        lines.chain([field, b"\n"]).flatten().copied().collect()
+    }
+
     /// Returns an error if a field cannot be stored as text.
     pub fn objection(&self, field: &[u8], line: u64, column: &str) -> Option<Error> {
         let text = std::str::from_utf8(field);
@@ -171,7 +180,11 @@ impl Source {
             return None;
         }
         let place = format!("{} line {line}, column {column}", self.name);
-        Some(match (text, &Encoding::readings(field)[..]) {
+        let readings = match (text, self.encoding) {
+            (Err(_), Encoding::Utf8) => Encoding::readings(field, &self.undecodable_lines(field)),
+            _ => Vec::new(),
+        };
+        Some(match (text, &readings[..]) {
             (Ok(_), _) => Error::advised(
                 format!("{place}: the value contains a NUL character"),
                 match self.content {
@@ -181,11 +194,12 @@ impl Source {
                     _ => "remove it from the column's name",
                 },
             ),
-            (Err(_), readings @ [_, ..]) if self.encoding == Encoding::Utf8 => {
-                let advice = |(name, text): &(&str, String)| {
+            (Err(_), [_, ..]) => {
+                let advice = |(encoding, text): &(Encoding, String)| {
                     format!(
-                        "if it should read {:?}, use --encoding {name}",
-                        cell::truncate(text.into(), 60)
+                        "if it should read {:?}, use --encoding {}",
+                        cell::truncate(text.into(), 60),
+                        encoding.name().to_ascii_lowercase()
                     )
                 };
                 Error::advised(
@@ -264,10 +278,8 @@ mod tests {
                 "if it should read \"Москва\", use --encoding windows-1251",
             ),
         ] {
-            assert_eq!(
-                source.objection(field, 7, "a").unwrap().advice().unwrap(),
-                advice
-            );
+            let error = source.objection(field, 7, "a").unwrap();
+            assert!(error.advice().unwrap().contains(advice), "{error:?}");
         }
         assert!(
             source

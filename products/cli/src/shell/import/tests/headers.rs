@@ -192,7 +192,7 @@ fn a_preamble_may_be_long_and_look_like_rows() {
 }
 
 #[test]
-fn east_asian_encodings_are_read_and_suggested() {
+fn east_asian_encodings_are_read() {
     for (option, encoding, name) in [
         ("Shift-JIS", encoding_rs::SHIFT_JIS, "元日の表"),
         ("windows-932", encoding_rs::SHIFT_JIS, "ソ①"),
@@ -208,11 +208,29 @@ fn east_asian_encodings_are_read_and_suggested() {
         assert_eq!(rows, vec![vec![1.into(), name.into()]; 9000], "{option}");
     }
     check_error(
-        super::read("f.csv", b"day,name\n1,\x8c\xb3\x93\xfa\n", "", &[]),
-        "--encoding shift_jis",
-    );
-    check_error(
         super::read("f.csv", b"day,name\n1,\x8c", "--encoding sjis", &[]),
         "line 2",
     );
+}
+
+/// The first value alone is often too short to tell.
+#[test]
+fn the_encoding_is_suggested_from_all_lines() {
+    for (option, names) in [
+        ("shift_jis", ["元日", "成人の日", "建国記念の日"]),
+        ("euc-jp", ["元日", "成人の日", "建国記念の日"]),
+        ("gbk", ["春节", "清明节", "中华人民共和国国庆节"]),
+        ("big5", ["春節", "清明節", "中華民國開國紀念日"]),
+        ("euc-kr", ["설날", "어린이날", "부처님 오신 날"]),
+        ("windows-1251", ["Иван", "Наталья", "Александр"]),
+        ("windows-1253", ["Αθήνα", "Πάτρα", "Θεσσαλονίκη"]),
+        ("iso-8859-8", ["חיפה", "ירושלים", "תל אביב"]),
+    ] {
+        let text = format!("day,name\n1,{}\n", names.join("\n1,"));
+        let encoding = encoding_rs::Encoding::for_label(option.as_bytes()).unwrap();
+        check_error(
+            super::read("f.csv", &encoding.encode(&text).0, "", &[]),
+            &format!("{:?}, use --encoding {option}", names[0]),
+        );
+    }
 }
