@@ -4,6 +4,9 @@
 //!
 //! Timeouts measure inactivity, not duration: a transfer continues for as long as bytes move. An inactive connection is
 //! closed, and every new connection resolves the host name again. Timers run only during a request.
+//!
+//! The pool of `hyper-util` cannot close a connection whose write is blocked: an upload that has timed out keeps its socket and
+//! its memory, and may complete later.
 
 mod connection;
 mod dial;

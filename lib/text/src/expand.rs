@@ -2,6 +2,8 @@
 //!
 //! Earlier releases took paths literally, and created directories with names such as `~`. A path that is [in use](is_in_use) as
 //! written therefore keeps its meaning: otherwise an upgraded node would start without its data.
+//!
+//! The crate `shellexpand` lacks `%NAME%`, and leaves `${NAME` and `$(COMMAND)` in a path instead of rejecting them.
 
 use std::path::{Path, PathBuf, is_separator};
 

@@ -1,5 +1,7 @@
 //! Converts hand-written JSON to standard JSON. Lines and columns keep their numbers, so a parser's errors refer to the
 //! original.
+//!
+//! The crate `json-strip-comments` removes the line ends in `/* */`, accepts an unclosed comment and explains no mistake.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,6 @@
 //! Process statistics from `/proc`. All are `None` on systems other than Linux.
+//!
+//! The crate `procfs` would add about 65 KiB to the minimal node, for this module and [`memory`](super::memory).
 
 use std::fs;
 use std::str::FromStr;

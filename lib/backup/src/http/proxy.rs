@@ -89,7 +89,7 @@ impl Proxy {
         Ok(())
     }
 
-    /// Turns a connection to the proxy into a tunnel to `HOST:PORT`.
+    /// Turns a connection to the proxy into a tunnel to `HOST:PORT`. The `Tunnel` of `hyper-util` hides the status of a refusal.
     pub(super) async fn tunnel(&self, stream: &mut TcpStream, address: &str) -> io::Result<()> {
         let mut request = format!("CONNECT {address} HTTP/1.1\r\nHost: {address}\r\n");
         if let Some(authorization) = &self.authorization {
@@ -131,6 +131,7 @@ fn is_loopback(host: &str) -> bool {
 }
 
 /// Whether one entry of `NO_PROXY` covers a destination: `*`, a CIDR range, or an IP address or domain with an optional port.
+/// The `Matcher` of `hyper-util` knows neither ports nor `*.DOMAIN`, and its `*` covers no IP address.
 fn matches(pattern: &str, host: &str, port: Option<&str>) -> bool {
     if let Some((network, bits)) = pattern.split_once('/') {
         return is_in_network(host, network, bits).unwrap_or(false);

@@ -18,7 +18,8 @@ const MAX_EVICTED: usize = 2 * MAX_STATEMENTS;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Cache {
-    /// In least recently used order.
+    /// In least recently used order. A request looks up its statement several times, and finds it last by its address. An
+    /// `LruCache` would hash the whole SQL each time.
     entries: VecDeque<(Arc<str>, Box<CachedStatement>)>,
     /// The hashes of the last evicted statements.
     evicted: VecDeque<u64>,

@@ -1,4 +1,6 @@
 //! systemd readiness notification for services of `Type=notify`: datagrams to `NOTIFY_SOCKET`.
+//!
+//! The crate `sd-notify` cannot reach an abstract socket, which that variable may name.
 
 use crate::sys::send_datagram;
 

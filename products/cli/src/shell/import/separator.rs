@@ -2,7 +2,7 @@
 //!
 //! The separator is the character that splits the lines, including the header, into the same number of fields. If two
 //! characters fit equally well, or only an unusual one fits, the user must choose, because a wrong guess would fill the
-//! table with split values.
+//! table with split values. The crate `csv-nose` always guesses, and splits `1;Ana;12,5` at the comma.
 
 use std::cmp::Ordering;
 
