@@ -239,6 +239,11 @@ impl Connection {
         self.transaction.state()
     }
 
+    /// Whether the server reports the transaction state. Once a database is open, that tells Ferrolite from dqlite.
+    pub(crate) fn is_reported(&self) -> bool {
+        self.transaction.is_reported()
+    }
+
     /// Records that a transaction is known to be open.
     pub(crate) fn confirm_transaction(&mut self) {
         self.transaction.set(TransactionState::Open);

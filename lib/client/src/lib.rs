@@ -72,8 +72,7 @@ mod changes_stream;
 mod client;
 mod config;
 mod connection;
-#[doc(hidden)]
-pub mod contract;
+mod contract;
 mod convert;
 mod coordination;
 mod dial;

@@ -118,9 +118,8 @@ impl Session {
         (self.owner, self.contract.owner) = (Owner::Unchecked, Owner::Unchecked);
     }
 
-    /// The server's transaction state, or `None` if the session is closed. Not part of the stable API.
-    #[doc(hidden)]
-    pub fn server_state(&self) -> Option<TransactionState> {
+    /// The server's transaction state, or `None` if the session is closed.
+    pub(crate) fn server_state(&self) -> Option<TransactionState> {
         (!self.is_closed()).then(|| self.connection.transaction())
     }
 
@@ -302,7 +301,8 @@ impl Session {
                     .map_err(CallError::NotSent)?;
             }
         }
-        let kind = Kind::Statement(self.expectation(call));
+        let state = self.connection.transaction();
+        let kind = Kind::Statement(Expectation::of(call.outline(), state, &self.contract));
         call.is_sent = true;
         // BEGIN may wait long for the write lock, but does no work.
         let has_sql = call.effect != Effect::Transaction;
@@ -329,27 +329,6 @@ impl Session {
                     return Ok(call.response(step, &values));
                 }
             }
-        }
-    }
-
-    /// Returns the transaction states that a call leads to.
-    fn expectation(&self, call: &Call) -> Expectation {
-        let (outline, state) = (call.outline(), self.connection.transaction());
-        if outline.steps.iter().any(Option::is_some) {
-            return Expectation {
-                meanwhile: TransactionState::Unknown,
-                on_success: TransactionState::known(self.contract.course(call.outline()).ends_open),
-            };
-        }
-        // SQLite rolls back the transaction of an interrupted write.
-        let is_at_risk = state == TransactionState::Open && outline.effect != Effect::Read;
-        Expectation {
-            meanwhile: if is_at_risk {
-                TransactionState::Unknown
-            } else {
-                state
-            },
-            on_success: state,
         }
     }
 

@@ -38,12 +38,6 @@ impl Outline {
         }
     }
 
-    /// A script that is atomic, and leaves the transaction as it was.
-    #[must_use]
-    pub fn atomic_write() -> Self {
-        Self::single(Effect::Write)
-    }
-
     /// The first statement, if it controls the transaction.
     pub fn control(&self) -> Option<&Control> {
         self.steps.first()?.as_ref()

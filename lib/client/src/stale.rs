@@ -148,6 +148,12 @@ impl StaleClient {
         &self.pool.open_params.database
     }
 
+    /// Returns a client for the leader of the same cluster and database.
+    pub(crate) fn leader_client(&self) -> Client {
+        let pool = Arc::clone(&self.pool);
+        Client { pool }.with_database(self.database())
+    }
+
     /// Returns the staleness bound.
     pub fn staleness(&self) -> Staleness {
         self.pool

@@ -195,6 +195,11 @@ impl Error {
         }
     }
 
+    /// Whether a failover has taken state that the statement may need. This is reported only once.
+    pub(crate) fn is_state_lost(&self) -> bool {
+        matches!(self, Self::Statement(ferrolite_client::Error::StateLost(_)))
+    }
+
     /// Returns a remedy, if one is known and the message does not already contain it.
     pub fn advice(&self) -> Option<String> {
         match self {

@@ -1,31 +1,26 @@
-//! RUN requests, which can be interrupted without losing their outcome.
+//! The requests of a driver, which can be interrupted without losing their outcome.
 
 use std::pin::pin;
 
-use ferrolite_wire::run::ResultPart;
-use ferrolite_wire::{Request, Response};
+use ferrolite_wire::run::{Column, ResultPart, Summary};
+use ferrolite_wire::{Request, Response, RowsBatch};
 
-use super::{Connection, Expectation, Kind, TransactionState, check};
+use super::{Connection, Expectation, Kind, check};
 use crate::error::CallError;
 use crate::sql::Effect;
 use crate::{Error, Result};
 
-/// A server that knows RUN reports the state with every outcome.
-const REPORTED: Expectation = Expectation {
-    meanwhile: TransactionState::Unknown,
-    on_success: TransactionState::Unknown,
-};
-
 impl Connection {
-    /// Sends a RUN request, and returns the first part of its result.
+    /// Sends RUN, QUERY_SQL or EXEC_SQL, and returns the first part of its result.
     pub(crate) async fn run(
         &mut self,
         request: &Request,
         effect: Effect,
+        expectation: Expectation,
         interrupt: impl Future<Output = ()>,
     ) -> Result<ResultPart, CallError> {
         self.liveness.runs_query = effect == Effect::Read;
-        self.send(request, Kind::Statement(REPORTED)).await?;
+        self.send(request, Kind::Statement(expectation)).await?;
         // BEGIN may wait long for the write lock, but does no work.
         let mut guard = self.begin_wait(effect != Effect::Transaction);
         let first = guard.connection.next_part(interrupt).await;
@@ -58,6 +53,14 @@ impl Connection {
         }
         match check(answer)? {
             Response::Part(part) => Ok(part),
+            Response::Rows(batch) => Ok(part_of(batch)),
+            Response::Result {
+                last_insert_id,
+                rows_affected,
+            } => Ok(ResultPart::without_rows(Summary {
+                last_insert_id: last_insert_id.cast_signed(),
+                rows_affected,
+            })),
             other => {
                 self.close();
                 Err(Error::UnexpectedAnswer {
@@ -71,5 +74,17 @@ impl Connection {
     fn send_interrupt(&mut self) {
         self.is_interrupting = true;
         self.write_now(&Request::Interrupt { db: 0 });
+    }
+}
+
+fn part_of(batch: RowsBatch) -> ResultPart {
+    let column = |name| Column {
+        name,
+        declared_type: String::new(),
+    };
+    ResultPart {
+        columns: Some(batch.columns.into_iter().map(column).collect()),
+        values: batch.rows.into_iter().flatten().collect(),
+        summary: (!batch.more).then(Summary::default),
     }
 }

@@ -7,6 +7,9 @@
 use ferrolite_wire::state_report::StateReport;
 use ferrolite_wire::{ErrorCode, Response};
 
+use crate::contract::Contract;
+use crate::sql::{Effect, Outline};
+
 /// The server's transaction state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum TransactionState {
@@ -31,6 +34,34 @@ pub(crate) struct Expectation {
     /// The state from the moment it is sent.
     pub(crate) meanwhile: TransactionState,
     pub(crate) on_success: TransactionState,
+}
+
+impl Expectation {
+    /// For a server that reports the state with every outcome.
+    pub(crate) const REPORTED: Self = Self {
+        meanwhile: TransactionState::Unknown,
+        on_success: TransactionState::Unknown,
+    };
+
+    /// For SQL that is sent in this `state`.
+    pub(crate) fn of(sql: &Outline, state: TransactionState, contract: &Contract) -> Self {
+        if sql.steps.iter().any(Option::is_some) {
+            return Self {
+                meanwhile: TransactionState::Unknown,
+                on_success: TransactionState::known(contract.course(sql).ends_open),
+            };
+        }
+        // SQLite rolls back the transaction of an interrupted write.
+        let is_at_risk = state == TransactionState::Open && sql.effect != Effect::Read;
+        Self {
+            meanwhile: if is_at_risk {
+                TransactionState::Unknown
+            } else {
+                state
+            },
+            on_success: state,
+        }
+    }
 }
 
 /// See the [module](self).

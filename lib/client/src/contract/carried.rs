@@ -1,7 +1,5 @@
 //! The state that a new connection needs or lacks.
 
-use std::collections::BTreeMap;
-
 use crate::driver::Sql;
 use crate::{Error, Result};
 
@@ -11,8 +9,8 @@ const LOST_COUNTERS: &str = "last_insert_rowid() and changes() no longer know th
 /// The state of a connection outside its transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Carried {
-    /// The latest assignment of each setting.
-    settings: BTreeMap<&'static str, Sql>,
+    /// The latest assignment of each setting, in their order, because one setting can change another.
+    settings: Vec<Sql>,
     has_objects: bool,
     /// The loss of temporary objects has not been reported yet.
     has_lost_objects: bool,
@@ -25,7 +23,7 @@ pub(crate) struct Carried {
 
 impl Carried {
     pub(crate) fn settings(&self) -> impl Iterator<Item = &Sql> {
-        self.settings.values()
+        self.settings.iter()
     }
 
     pub(crate) fn lacks_counters(&self) -> bool {
@@ -38,7 +36,10 @@ impl Carried {
             // The first ends with its transaction, and the second has no effect in one.
             Some("defer_foreign_keys") => {}
             Some("foreign_keys") if in_transaction => {}
-            Some(name) => drop(self.settings.insert(name, sql.clone())),
+            Some(name) => {
+                self.settings.retain(|it| it.setting() != Some(name));
+                self.settings.push(sql.clone());
+            }
             None => {}
         }
         self.has_objects |= sql.creates_state();

@@ -1,4 +1,4 @@
-//! What every client of this repository promises about a connection, as a state machine without I/O. Not part of the stable API.
+//! What every client of this repository promises about a connection, as a state machine without I/O.
 //!
 //! - A commit succeeds only if every successful statement of its transaction is stored.
 //! - No statement of a lost transaction runs in autocommit mode.
@@ -25,10 +25,10 @@ use ferrolite_wire::ErrorCode;
 
 use self::callers::Callers;
 use self::loss::Loss;
-pub use crate::connection::TransactionState;
+pub(crate) use crate::connection::TransactionState;
 use crate::coordination::retry::is_transient;
 use crate::sql::Effect;
-pub use crate::sql::Outline;
+pub(crate) use crate::sql::Outline;
 use crate::sql::control::{Course, Nesting};
 use crate::{Error, Result};
 
@@ -127,7 +127,7 @@ pub fn is_failover(error: &Error) -> bool {
 }
 
 /// Whether the error has one of the codes with which a server refuses the statements of an aborted transaction.
-pub fn is_aborted(error: &Error) -> bool {
+fn is_aborted(error: &Error) -> bool {
     matches!(
         error.server_code(),
         Some(ErrorCode::BUSY_SNAPSHOT | ABORT_ROLLBACK)

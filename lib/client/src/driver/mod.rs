@@ -10,18 +10,24 @@
 //! | anywhere else in a transaction | [`Error::TransactionLost`], also for later statements until the caller ends it |
 //!
 //! The new connection gets the old one's settings. What cannot be restored causes [`Error::StateLost`].
+//!
+//! With dqlite, columns have no declared types, values are converted as for a [`Session`], and a statement that returns rows reports
+//! neither its changes nor a new rowid. No outcome is resolved, and [`Driver::describe`] fails.
 
+mod dqlite;
 mod interrupt;
+mod shell;
 mod sql;
 
 use std::io;
 
 use ferrolite_wire::run::{Column, ResultPart, Summary};
-use ferrolite_wire::{ErrorCode, Request, Value};
+use ferrolite_wire::{Request, Value};
 
+use self::dqlite::Translation;
 pub use self::interrupt::Interrupt;
 pub use self::sql::Sql;
-use crate::connection::{TransactionState, check};
+use crate::connection::{Connection, Expectation, TransactionState, check};
 use crate::contract::carried::Carried;
 use crate::contract::{Admission, Contract, Failure, Outline, Owner, Verdict, is_failover};
 use crate::coordination::retry::RetryBudget;
@@ -30,17 +36,16 @@ use crate::error::CallError;
 use crate::losses::Losses;
 use crate::session::outcome::is_stale;
 use crate::sql::Effect;
-use crate::{Client, Error, Result, Session};
+use crate::{Client, Error, Result, Session, StaleClient};
 
 pub use ferrolite_wire::run;
-
-const OLD_SERVER: &str =
-    "the server is dqlite or an earlier release, which this driver cannot use; upgrade it";
 
 /// See the [module](self).
 #[derive(Debug)]
 pub struct Driver {
     client: Client,
+    /// Provides the sessions instead, for stale reads.
+    reader: Option<StaleClient>,
     session: Session,
     interrupt: Interrupt,
     contract: Contract,
@@ -58,27 +63,27 @@ impl Client {
     /// # Errors
     /// Returns [`Error::NoLeader`] if no leader is found, and [`Error::Server`] if the database cannot be opened.
     pub async fn driver(&self) -> Result<Driver> {
-        let mut driver = Driver {
-            client: self.clone(),
-            session: Session::closed(),
-            interrupt: Interrupt::default(),
-            contract: Contract::new(Owner::Driver),
-            begin: None,
-            carried: Carried::default(),
-            is_reading_write: false,
-            last_insert_id: 0,
-        };
-        let (deadline, mut backoff) = (self.deadline(), Backoff::new());
-        loop {
-            match driver.connect().await {
-                Err(error) if is_failover(&error) && backoff.pause(deadline).await => {}
-                connected => return connected.map(|()| driver),
-            }
-        }
+        let mut driver = Driver::new(self.clone(), Owner::Driver);
+        driver.connect_with_retries().await?;
+        Ok(driver)
     }
 }
 
 impl Driver {
+    fn new(client: Client, owner: Owner) -> Self {
+        Self {
+            client,
+            reader: None,
+            session: Session::closed(),
+            interrupt: Interrupt::default(),
+            contract: Contract::new(owner),
+            begin: None,
+            carried: Carried::default(),
+            is_reading_write: false,
+            last_insert_id: 0,
+        }
+    }
+
     /// The client through which the driver finds the leader.
     pub fn client(&self) -> &Client {
         &self.client
@@ -160,6 +165,9 @@ impl Driver {
                 }
                 Err(failure) => failure,
             };
+            if self.must_probe() {
+                Box::pin(self.probe()).await;
+            }
             let error = match self.failed(sql.outline(), failure) {
                 Verdict::Fail(error) => return Err(error),
                 Verdict::Lost(_) => continue,
@@ -174,12 +182,18 @@ impl Driver {
     /// Compiles one statement without running it, and returns its result columns.
     ///
     /// # Errors
-    /// Fails like a query.
+    /// Fails like a query, and with [`Error::Misuse`] if the server is dqlite.
     pub async fn describe(&mut self, text: &str) -> Result<Vec<Column>> {
         let last_insert_id = self.last_insert_id;
         let part = self.run(&Sql::inert(text), 0, Vec::new()).await;
         self.last_insert_id = last_insert_id;
-        Ok(part?.columns.unwrap_or_default())
+        let columns = part?.columns.unwrap_or_default();
+        match self.session.connection.is_reported() {
+            true => Ok(columns),
+            false => Err(Error::Misuse(
+                "the server is dqlite, which cannot describe a statement",
+            )),
+        }
     }
 
     /// Returns the next part, after one without a summary. This method is cancel safe.
@@ -192,10 +206,10 @@ impl Driver {
             return Err(Error::Misuse("the result has no further part"));
         }
         let error = match connection.next_part(self.interrupt.raised()).await {
-            Ok(part) => {
-                self.last_insert_id = part
-                    .summary
-                    .map_or(self.last_insert_id, |it| it.last_insert_id);
+            Ok(mut part) => {
+                // dqlite repeats them.
+                part.columns = None;
+                self.track_rowid(&mut part);
                 return Ok(part);
             }
             Err(error) => error,
@@ -240,33 +254,44 @@ impl Driver {
 
     /// Rolls back any transaction, and waits until its locks are released.
     pub async fn close(mut self) {
+        self.roll_back_and_wait().await;
+    }
+
+    /// Reads abandoned responses, and makes the server's transaction state agree with the caller's. Every statement begins with this.
+    pub async fn settle(&mut self) {
+        // An error closes the connection.
+        self.session.connection.drain().await.ok();
+        if self.must_probe() {
+            Box::pin(self.probe()).await;
+        }
+        let state = self.session.server_state();
+        self.contract.observe(state);
+        if state.is_some_and(|it| it != TransactionState::Idle)
+            && (!self.in_transaction() || self.contract.loss().is_some())
+        {
+            self.roll_back_and_wait().await;
+        }
+    }
+
+    async fn roll_back_and_wait(&mut self) {
         self.session.roll_back_now();
         // A lost connection is rolled back too.
         self.session.connection.drain().await.ok();
     }
 
-    /// Reads abandoned responses, and makes the server's transaction state agree with the caller's. Every statement begins with this.
-    pub async fn settle(&mut self) {
-        let is_connected = self.session.connection.drain().await.is_ok();
-        let state = is_connected.then(|| self.session.connection.transaction());
-        self.contract.observe(state);
-        if state.is_some_and(|it| it != TransactionState::Idle)
-            && (!self.in_transaction() || self.contract.loss().is_some())
-        {
-            self.session.roll_back_now();
-            self.session.connection.drain().await.ok();
+    /// On a connection that is already dead, the outcome of a commit would needlessly be unknown.
+    async fn close_if_dead(&mut self) {
+        let limit = self.client.pool.config.connect_timeout;
+        let connection = &mut self.session.connection;
+        if connection.looks_dead() || !connection.is_alive(limit).await {
+            connection.close();
         }
     }
 
     async fn attempt(&mut self, sql: &Sql, request: &mut Request) -> Result<ResultPart, CallError> {
         let may_commit = self.contract.may_commit(sql.outline());
         if may_commit {
-            // On a connection that is already dead, the outcome would needlessly be unknown.
-            let limit = self.client.pool.config.connect_timeout;
-            let connection = &mut self.session.connection;
-            if connection.looks_dead() || !connection.is_alive(limit).await {
-                connection.close();
-            }
+            self.close_if_dead().await;
         }
         if self.session.is_closed() {
             let interrupt = self.interrupt.clone();
@@ -277,6 +302,7 @@ impl Driver {
             }
             .map_err(CallError::NotSent)?;
         }
+        let db = open(&mut self.session).await?;
         self.carried.admit(sql).map_err(CallError::NotSent)?;
         if self.interrupt.is_raised() {
             return Err(CallError::NotSent(Error::interrupted()));
@@ -292,19 +318,29 @@ impl Driver {
             } else {
                 None
             };
-            match send(&mut self.session, sql, request, &self.interrupt).await {
+            let connection = &mut self.session.connection;
+            match send(
+                connection,
+                db,
+                sql,
+                request,
+                &self.contract,
+                &self.interrupt,
+            )
+            .await
+            {
                 Err(failure) if is_stale(&failure) && std::mem::take(&mut is_first) => {}
                 Err(failure) => break (ticket, failure),
                 first => return first,
             }
         };
-        let runs = match request {
-            Request::Run { runs, .. } => usize::try_from(*runs).unwrap_or(0),
+        let statements = match request {
+            Request::Run { runs, .. } => usize::try_from(*runs).unwrap_or(0) * sql.statements(),
             _ => 0,
         };
         let (step, values) = tokio::select! {
             biased;
-            resolved = self.session.resolve(ticket, runs, failure) => resolved?,
+            resolved = self.session.resolve(ticket, statements, failure) => resolved?,
             () = self.interrupt.raised() => return Err(CallError::Sent(Error::interrupted().outcome_unknown())),
         };
         let summary = Summary {
@@ -333,15 +369,36 @@ impl Driver {
         self.connect().await
     }
 
+    async fn connect_with_retries(&mut self) -> Result<()> {
+        let (deadline, mut backoff) = (self.client.deadline(), Backoff::new());
+        loop {
+            match self.connect().await {
+                Err(error) if is_failover(&error) && backoff.pause(deadline).await => {}
+                connected => return connected,
+            }
+        }
+    }
+
     /// Opens a session with the caller's settings, and repeats the BEGIN of a transaction that has run nothing else.
     async fn connect(&mut self) -> Result<()> {
-        let mut session = self.client.session().await?;
+        let mut session = match &self.reader {
+            Some(reader) => reader.session().await?,
+            None => self.client.session().await?,
+        };
         let begin = self.begin.as_ref().filter(|_| self.in_transaction());
         let restored = async {
-            open(&mut session).await?;
+            let db = open(&mut session).await?;
             for sql in self.carried.settings().chain(begin) {
                 let mut request = sql.request(1, Vec::new());
-                send(&mut session, sql, &mut request, &self.interrupt).await?;
+                send(
+                    &mut session.connection,
+                    db,
+                    sql,
+                    &mut request,
+                    &self.contract,
+                    &self.interrupt,
+                )
+                .await?;
             }
             Ok(())
         };
@@ -364,26 +421,32 @@ impl Driver {
         if !was_open && self.in_transaction() {
             self.begin = Some(sql.clone());
         }
-        if let Some(summary) = &mut part.summary {
-            // The new connection has inserted nothing yet.
-            if summary.last_insert_id == 0 && self.carried.lacks_counters() {
-                summary.last_insert_id = self.last_insert_id;
-            }
-            self.last_insert_id = summary.last_insert_id;
-        }
+        self.track_rowid(&mut part);
         part
+    }
+
+    fn track_rowid(&mut self, part: &mut ResultPart) {
+        let Some(summary) = &mut part.summary else {
+            return;
+        };
+        // A new connection has inserted nothing yet, and dqlite sends no rowid with rows.
+        let may_lack = self.carried.lacks_counters() || !self.session.connection.is_reported();
+        if summary.last_insert_id == 0 && may_lack {
+            summary.last_insert_id = self.last_insert_id;
+        }
+        self.last_insert_id = summary.last_insert_id;
     }
 
     fn failed(&mut self, sql: &Outline, failure: CallError) -> Verdict {
         let was_sent = matches!(failure, CallError::Sent(_));
-        let is_partly_committed = was_sent
-            && self
-                .session
-                .connection
-                .last_report()
-                .is_some_and(|it| it.is_partly_committed);
         let error = failure.into_read_error();
-        if is_failover(&error) || error.is_outcome_unknown() {
+        let is_partly_committed = was_sent
+            && match self.session.connection.last_report() {
+                Some(report) => report.is_partly_committed,
+                None => matches!(error, Error::OutcomeUnknown { .. }),
+            };
+        let needs_leader = self.reader.is_none();
+        if needs_leader && is_failover(&error) || error.is_outcome_unknown() {
             self.client.pool.not_leader(self.session.address());
             self.session.connection.close();
         }
@@ -413,22 +476,36 @@ async fn open(session: &mut Session) -> Result<u32, CallError> {
 }
 
 async fn send(
-    session: &mut Session,
+    connection: &mut Connection,
+    opened: u32,
     sql: &Sql,
     request: &mut Request,
+    contract: &Contract,
     interrupt: &Interrupt,
 ) -> Result<ResultPart, CallError> {
-    let opened = open(session).await?;
-    if let Request::Run { db, .. } = request {
+    if let Request::Run {
+        db, runs, params, ..
+    } = request
+    {
         *db = opened.into();
+        if sql.statements() > 1 || !connection.is_reported() {
+            let mut expectation =
+                Expectation::of(sql.outline(), connection.transaction(), contract);
+            if sql.statements() > 1 {
+                expectation.meanwhile = TransactionState::Unknown;
+            }
+            let translation = Translation {
+                connection,
+                db: *db,
+                sql,
+                expectation,
+                interrupt,
+            };
+            return Box::pin(translation.run(*runs, params)).await;
+        }
     }
-    let first = session
-        .connection
-        .run(request, sql.outline().effect, interrupt.raised());
-    first.await.map_err(|failure| {
-        failure.map(|error| match error.server_code() {
-            Some(ErrorCode::PARSE) => Error::Misuse(OLD_SERVER),
-            _ => error,
-        })
-    })
+    let effect = sql.outline().effect;
+    connection
+        .run(request, effect, Expectation::REPORTED, interrupt.raised())
+        .await
 }

@@ -11,6 +11,29 @@ use crate::sql::pragma::Assignment;
 use crate::sql::state::SessionState;
 use crate::sql::{Effect, Outline};
 
+/// The PRAGMAs of a connection that change no outcome, unlike the [`SETTINGS`].
+const HINTS: [&str; 19] = [
+    "analysis_limit",
+    "automatic_index",
+    "cache_size",
+    "cache_spill",
+    "cell_size_check",
+    "checkpoint_fullfsync",
+    "empty_result_callbacks",
+    "fullfsync",
+    "hard_heap_limit",
+    "journal_size_limit",
+    "mmap_size",
+    "read_uncommitted",
+    "reverse_unordered_selects",
+    "soft_heap_limit",
+    "synchronous",
+    "temp_store",
+    "threads",
+    "trusted_schema",
+    "wal_autocheckpoint",
+];
+
 /// The text of one statement. It is cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Sql(Arc<Examined>);
@@ -18,6 +41,7 @@ pub struct Sql(Arc<Examined>);
 #[derive(Debug)]
 struct Examined {
     text: Box<str>,
+    statements: usize,
     outline: Outline,
     setting: Option<&'static str>,
     creates_state: bool,
@@ -33,13 +57,16 @@ impl Sql {
         let is_pragma = words.first().is_some_and(|it| it.is("PRAGMA"));
         let assignment = Assignment::of(&words);
         let assigns = |name: &&str| assignment.as_ref().is_some_and(|it| it.is(name));
-        let setting = SETTINGS.iter().map(|it| it.name).find(assigns);
+        let setting = SETTINGS.iter().map(|it| it.name).chain(HINTS).find(assigns);
+        // A new connection has no other database.
+        let is_for_other = matches!(&words[..], [_, schema, dot, ..] if dot.is(".") && !schema.inner().eq_ignore_ascii_case("main"));
         let only_reads = setting.is_some()
             || INSPECTING_PRAGMAS.iter().any(assigns)
             || is_pragma && assignment.is_none();
         Self(Arc::new(Examined {
             text: text.into(),
-            setting,
+            statements: 1,
+            setting: setting.filter(|_| !is_for_other),
             creates_state: !is_pragma && outline.state == SessionState::Essential,
             reads_counters: calls_counter(statement),
             outline: if only_reads {
@@ -50,11 +77,22 @@ impl Sql {
         }))
     }
 
+    /// A script without results that is atomic, and leaves the transaction as it was. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn atomic_script(text: &str) -> Self {
+        Self::unexamined(text, statements(text).count(), Effect::Write)
+    }
+
     /// A statement that will only be compiled.
     pub(super) fn inert(text: &str) -> Self {
+        Self::unexamined(text, 1, Effect::Read)
+    }
+
+    fn unexamined(text: &str, statements: usize, effect: Effect) -> Self {
         Self(Arc::new(Examined {
             text: text.into(),
-            outline: Outline::single(Effect::Read),
+            statements,
+            outline: Outline::single(effect),
             setting: None,
             creates_state: false,
             reads_counters: false,
@@ -78,6 +116,11 @@ impl Sql {
             runs,
             params,
         }
+    }
+
+    /// The number of statements, which exceeds 1 only for a [script](Self::atomic_script).
+    pub(super) fn statements(&self) -> usize {
+        self.0.statements
     }
 
     pub(crate) fn outline(&self) -> &Outline {

@@ -91,7 +91,7 @@ impl Session {
         }
     }
 
-    async fn begin_empty(&mut self) -> Result<Response> {
+    pub(crate) async fn begin_empty(&mut self) -> Result<Response> {
         self.attempt(&mut Call::execute("BEGIN", Vec::new()))
             .await
             .map_err(|it| it.error)

@@ -3,6 +3,7 @@
 mod access;
 mod changes;
 mod conversions;
+mod driver;
 mod follower_reads;
 mod retries;
 mod scripted;

@@ -17,13 +17,14 @@ const MAX_STATEMENTS: usize = 4000;
 /// A batch is sent when it reaches this size.
 const MAX_BYTES: usize = 1 << 20;
 
+/// Rolls back a batch within a transaction.
+pub(crate) const UNDO: &str = "ROLLBACK TO ferrolite_shell; RELEASE ferrolite_shell;";
+
 /// The statements that make a batch atomic.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BatchTransaction {
     begin: &'static str,
     end: &'static str,
-    /// Rolls the batch back.
-    pub(crate) undo: &'static str,
 }
 
 impl BatchTransaction {
@@ -32,12 +33,10 @@ impl BatchTransaction {
             true => Self {
                 begin: "SAVEPOINT ferrolite_shell;",
                 end: "RELEASE ferrolite_shell;",
-                undo: "ROLLBACK TO ferrolite_shell; RELEASE ferrolite_shell;",
             },
             false => Self {
                 begin: "BEGIN IMMEDIATE;",
                 end: "COMMIT;",
-                undo: "ROLLBACK;",
             },
         }
     }

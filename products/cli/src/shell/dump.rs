@@ -3,7 +3,7 @@
 //! [`crate::sql::dump`] generates the text. All queries run in one transaction, so the dump is a consistent snapshot.
 //! An aborted dump ends in ROLLBACK, so that a partial dump cannot be loaded unnoticed.
 //!
-//! Values and their types are preserved, which needs two workarounds for dqlite and older releases. First, the protocol converts columns declared
+//! Values and their types are preserved, which needs two workarounds for dqlite and 0.3.0. First, the protocol converts columns declared
 //! BOOLEAN or DATETIME to its own types, so each column is selected as an expression, which has no declared type.
 //! Second, the protocol ends a string at its first NUL, so such strings are selected as blobs, and the storage classes
 //! are selected with the row to restore their type. The storage classes also identify strings that are not valid UTF-8,

@@ -231,24 +231,22 @@ impl Shell {
 
     /// Sends a batch. Returns false if it was rolled back and its statements must be run individually.
     async fn send_batch(&mut self, name: &str, statements: &[Statement]) -> Result<bool> {
-        let in_transaction = self.connection.in_transaction();
-        let transaction = BatchTransaction::new(in_transaction);
+        let transaction = BatchTransaction::new(self.connection.in_transaction());
         let (Some(text), Some(first)) = (transaction.together(statements), statements.first())
         else {
             return Ok(false);
         };
-        let running = self.connection.run_batch(&text, transaction.undo);
+        let running = self.connection.run_batch(&text);
         let Err(error) = self.interrupts.or_interrupt(running).await else {
             return Ok(true);
         };
         if error.is_interrupted() {
             return Err(error);
         }
-        let is_lost = self.connection.has_lost_transaction();
         let undoing = self.connection.undo_batch();
         let undone = self.interrupts.or_interrupt(undoing).await;
-        // The failure may have ended the user's transaction. Outside a transaction, a failed undo is expected.
-        let is_over = is_lost || (in_transaction && undone.is_err());
+        // The failure may have ended the user's transaction.
+        let is_over = undone.is_err();
         let error = match error {
             Error::Statement(source) if source.is_outcome_unknown() => Error::advised(
                 source.to_string(),
@@ -258,7 +256,7 @@ impl Shell {
                     statements.len()
                 ),
             ),
-            error if is_over => error,
+            error if is_over || error.is_state_lost() => error,
             _ => return Ok(false),
         };
         self.handle_result(name, first.line, Err(error))

@@ -26,9 +26,7 @@ struct ToOutput<'s> {
 
 impl RowSink for ToOutput<'_> {
     fn columns(&mut self, columns: &[String]) -> Result<()> {
-        // A PRAGMA that only sets a value is run as a query but has no columns.
-        self.renderer = (!columns.is_empty())
-            .then(|| Renderer::with_details(&self.format, self.details, columns));
+        self.renderer = Some(Renderer::with_details(&self.format, self.details, columns));
         if self.format.headers {
             columns.iter().for_each(|name| self.report_formula(name));
         }
@@ -107,8 +105,12 @@ impl Shell {
         let kind = classify(sql);
         if self.settings.plans && (kind.is_read_only || kind.counts_changes) {
             let explained = format!("EXPLAIN QUERY PLAN {sql}");
-            // Errors are reported when the statement itself runs.
-            let _ = self.show_plan(&explained, &values).await;
+            // The statement itself reports the other errors.
+            if let Err(error) = self.show_plan(&explained, &values).await
+                && error.is_state_lost()
+            {
+                return Err(error);
+            }
         }
         let started = Instant::now();
         let pager = self.settings.pager.clone().filter(|_| self.is_typed());
@@ -133,15 +135,11 @@ impl Shell {
         let ran = self.interrupts.or_interrupt(running).await;
         let elapsed = started.elapsed();
         let user_quit = sink.paged.user_quit();
-        let has_columns = sink.renderer.is_some();
         let finished = sink.finish();
         if user_quit {
             return finished;
         }
-        let done = match ran? {
-            StatementOutcome::Rows(_) if !has_columns => StatementOutcome::Nothing,
-            done => done,
-        };
+        let done = ran?;
         finished?;
         self.summarise(sql, done, elapsed)
     }
@@ -168,9 +166,7 @@ impl Shell {
     /// Prints the summary line below a result.
     fn summarise(&mut self, sql: &str, done: StatementOutcome, elapsed: Duration) -> Result<()> {
         let changed = match done {
-            StatementOutcome::Changed(result) if classify(sql).counts_changes => {
-                Some(result.rows_affected)
-            }
+            StatementOutcome::Changed(rows) if classify(sql).counts_changes => Some(rows),
             _ => None,
         };
         if let Some(changed) = changed {

@@ -20,10 +20,10 @@ fn options(server: &Server, sql: &[&str]) -> ShellOptions {
     }
 }
 
-/// The statements that a server saw, without the shell's own reads and its setup.
+/// The statements that a server saw, without the client's probes for a transaction and its setup.
 fn statements(server: &Server) -> Vec<String> {
     let seen = server.sql().into_iter().map(|(_, sql)| sql);
-    seen.filter(|sql| sql != "SELECT 1" && !sql.starts_with("PRAGMA ferrolite_foreign_key_actions"))
+    seen.filter(|sql| sql != "BEGIN" && !sql.starts_with("PRAGMA ferrolite_foreign_key_actions"))
         .collect()
 }
 

@@ -26,10 +26,10 @@ fn text_of(request: &Request) -> &str {
     }
 }
 
-/// The statements that a server saw, without the shell's own reads and its setup.
+/// The statements that a server saw, without the client's probes for a transaction and its setup.
 fn statements(server: &Server) -> Vec<String> {
     let seen = server.sql().into_iter().map(|(_, sql)| sql);
-    seen.filter(|sql| sql != "SELECT 1" && !sql.starts_with("PRAGMA ferrolite_foreign_key_actions"))
+    seen.filter(|sql| sql != "BEGIN" && !sql.starts_with("PRAGMA ferrolite_foreign_key_actions"))
         .collect()
 }
 
@@ -81,14 +81,21 @@ async fn rows_outside_of_a_transaction_go_together() {
 async fn a_wrong_row_of_a_dump_has_a_line() {
     let refuses = |_: usize, request: &Request| {
         let refusal = Act::Answer(failure(ErrorCode::CONSTRAINT, "refused"));
-        text_of(request).contains("(7)").then(|| vec![refusal])
+        match text_of(request) {
+            // The client asks whether the transaction is still open.
+            "BEGIN" => Some(vec![Act::Answer(failure(
+                ErrorCode::ERROR,
+                "in a transaction",
+            ))]),
+            sql => sql.contains("(7)").then(|| vec![refusal]),
+        }
     };
     let server = Server::start(&Leadership::default(), refuses).await;
     let dump: String = (0..20).map(|n| insert(n) + "\n").collect();
     let one_by_one: Vec<String> = (0..=7).map(insert).collect();
     for (script, undo) in [
         (format!("BEGIN;\n{dump}COMMIT;\n"), "ROLLBACK TO"),
-        (format!("\n{dump}"), "ROLLBACK;"),
+        (format!("\n{dump}"), "ROLLBACK"),
     ] {
         let error = shell::run(options(&server, &script)).await.unwrap_err();
         assert!(
@@ -125,11 +132,11 @@ async fn a_cancelled_batch_is_undone_first() {
         }
     };
     tokio::select! {
-        ran = connection.run_batch("BEGIN; DELETE FROM t; COMMIT;", "ROLLBACK;") => panic!("{ran:?}"),
+        ran = connection.run_batch("BEGIN; DELETE FROM t; COMMIT;") => panic!("{ran:?}"),
         () = has_begun => {}
     }
     connection.run("SELECT 5;", &mut Vec::new()).await.unwrap();
-    assert!(statements(&server).ends_with(&["ROLLBACK;".to_owned(), "SELECT 5;".to_owned()]));
+    assert!(statements(&server).ends_with(&["ROLLBACK".to_owned(), "SELECT 5;".to_owned()]));
     assert!(!connection.in_transaction());
 }
 
@@ -160,28 +167,6 @@ async fn a_lost_transaction_fails_until_it_ends() {
         sent.retain(|sql| ![begin, "COMMIT;"].contains(&sql.trim()));
         assert_eq!(sent, ["DELETE FROM lost;", "DELETE FROM later;"], "{end}");
     }
-}
-
-/// The shell's own probe of an idle connection must not hide the loss of a snapshot.
-#[tokio::test]
-async fn the_error_of_a_probe_is_reported() {
-    let expires = |_: usize, request: &Request| {
-        let refusal = Act::Answer(failure(ErrorCode::BUSY_SNAPSHOT, "too old"));
-        (text_of(request) == "SELECT 1").then(|| vec![refusal])
-    };
-    let server = Server::start(&Leadership::default(), expires).await;
-    let target = Target {
-        servers: vec![server.address.clone()],
-        access: Access::default(),
-        database: "main".to_owned(),
-        staleness: None,
-    };
-    let mut connection = Connection::connect(target, |_| {}).await.unwrap();
-    connection.fetch("BEGIN").await.unwrap();
-    // Only a connection that has been idle is probed.
-    tokio::time::sleep(std::time::Duration::from_millis(600)).await;
-    let error = connection.fetch("SELECT a FROM t").await.unwrap_err();
-    assert!(error.to_string().contains("too old"), "{error}");
 }
 
 /// After a failover during a dump, the error states how many rows have an unknown outcome.

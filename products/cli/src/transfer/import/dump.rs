@@ -14,7 +14,7 @@ use super::{ImportArgs, already_exists};
 use crate::error::{Error, Result};
 use crate::input::Input;
 use crate::progress;
-use crate::shell::batch_inserts::{BatchTransaction, InsertBatch};
+use crate::shell::batch_inserts::{BatchTransaction, InsertBatch, UNDO};
 use crate::shell::dump::read_entries;
 use crate::sql::dump::Entry;
 use crate::sql::dump::HEADER_PRAGMAS;
@@ -229,7 +229,7 @@ impl Run<'_, '_> {
                 return Ok(());
             };
             // Without the savepoint the transaction has ended, and further statements would commit.
-            if self.transaction.execute(savepoint.undo, ()).await.is_err() {
+            if self.transaction.execute(UNDO, ()).await.is_err() {
                 let place = format!("{} line {} to {}", self.name, first.line, last.line);
                 // The client takes the batch's RELEASE for a possible commit.
                 if error.is_outcome_unknown() {
