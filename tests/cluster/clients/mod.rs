@@ -8,6 +8,7 @@ mod outcomes;
 mod protocol;
 mod reads;
 mod rebuilds;
+mod shell;
 mod stale_reads;
 mod statements;
 mod transactions;
