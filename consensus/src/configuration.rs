@@ -150,6 +150,7 @@ pub struct Configuration {
     voter_ids: Vec<NodeId>,
     /// Sorted IDs of `outgoing`.
     outgoing_ids: Vec<NodeId>,
+    cluster_version: u32,
 }
 
 impl Configuration {
@@ -157,7 +158,10 @@ impl Configuration {
     pub const MAX_MEMBERS: usize = 1024;
     /// The maximum length of an address, in bytes.
     pub const MAX_ADDRESS_BYTES: usize = 1024;
-    const VERSION: u8 = 1;
+    /// The [cluster version](Self::cluster_version) of a new configuration.
+    pub const FIRST_CLUSTER_VERSION: u32 = 1;
+    /// The newest encoding. Encoding 1 has no cluster version.
+    const VERSION: u8 = 2;
     /// The minimum encoded size of a member; see [`encode`](Self::encode).
     const MIN_MEMBER_BYTES: usize = 19;
 
@@ -202,6 +206,7 @@ impl Configuration {
             join_order,
             voter_ids,
             outgoing_ids,
+            cluster_version: Self::FIRST_CLUSTER_VERSION,
         })
     }
 
@@ -213,6 +218,7 @@ impl Configuration {
             join_order: Vec::new(),
             voter_ids: Vec::new(),
             outgoing_ids: Vec::new(),
+            cluster_version: Self::FIRST_CLUSTER_VERSION,
         }
     }
 
@@ -232,6 +238,20 @@ impl Configuration {
             }
         }
         Ok(())
+    }
+
+    /// Returns the cluster version, a number that never decreases. An application [raises](Change::RaiseClusterVersion) it once
+    /// all members run a new release, and lets it enable that release's features. It has no meaning to this crate.
+    #[must_use]
+    pub const fn cluster_version(&self) -> u32 {
+        self.cluster_version
+    }
+
+    /// Returns the configuration with a [cluster version](Self::cluster_version) of at least `version`.
+    #[must_use]
+    pub fn raised_to(mut self, version: u32) -> Self {
+        self.cluster_version = self.cluster_version.max(version);
+        self
     }
 
     /// Returns the members, sorted by ID.
@@ -326,40 +346,40 @@ impl Configuration {
     pub fn transition_to(&self, mut members: Vec<Member>) -> Result<Self, ConfigurationError> {
         let rank = |id| self.join_order.iter().position(|known| *known == id);
         members.sort_by_cached_key(|member| rank(member.id).unwrap_or(usize::MAX));
-        let target = Self::in_join_order(members)?;
+        let target = Self::in_join_order(members)?.raised_to(self.cluster_version);
         let identity = |m: &Member| (m.id, m.incarnation);
         let before = voters(&self.members).map(identity);
         if before.eq(voters(&target.members).map(identity)) {
             return Ok(target);
         }
         let outgoing = voters(&self.members).cloned().collect();
-        Self::build(target.members_in_join_order().cloned().collect(), outgoing)
+        let joint = Self::build(target.members_in_join_order().cloned().collect(), outgoing)?;
+        Ok(joint.raised_to(self.cluster_version))
     }
 
     /// Returns the final configuration that follows a joint one: the same members, without outgoing voters.
     #[must_use]
     pub fn leave_joint(&self) -> Self {
         Self {
-            members: self.members.clone(),
             outgoing: Vec::new(),
-            join_order: self.join_order.clone(),
-            voter_ids: self.voter_ids.clone(),
             outgoing_ids: Vec::new(),
+            ..self.clone()
         }
     }
 
     /// Encodes the configuration as the payload of a [`Config`](crate::EntryKind::Config) entry.
     ///
     /// ```text
-    /// u8 version = 1, u32 members, members…, u32 outgoing, outgoing…
+    /// u8 version = 2, u32 members, members…, u32 outgoing, outgoing…, u32 cluster version
     /// member: u64 id, u8 role (0 voter, 1 standby, 2 spare), u64 incarnation, u16 length, address in UTF-8
     /// ```
     ///
-    /// The members are in join order. Earlier versions accept any order, and write them in the order of their IDs.
+    /// The members are in join order. The first cluster version is encoded as version 1, which ends after the outgoing voters.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(64);
-        out.put_u8(Self::VERSION);
+        let is_raised = self.cluster_version > Self::FIRST_CLUSTER_VERSION;
+        out.put_u8(if is_raised { Self::VERSION } else { 1 });
         let members: Vec<_> = self.members_in_join_order().collect();
         for list in [members, self.outgoing.iter().collect()] {
             // Neither conversion can fail: the invariants limit the list and address lengths.
@@ -372,6 +392,9 @@ impl Configuration {
                 out.put_slice(member.address.as_bytes());
             }
         }
+        if is_raised {
+            out.put_u32_le(self.cluster_version);
+        }
         Bytes::from(out)
     }
 
@@ -381,11 +404,20 @@ impl Configuration {
     /// Returns a [`DecodeError`] if the bytes are not a valid configuration.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(Bytes::copy_from_slice(bytes));
-        reader.version(Self::VERSION)?;
+        let is_raised = bytes.first() != Some(&1);
+        reader.version(if is_raised { Self::VERSION } else { 1 })?;
         let members = Self::decode_members(&mut reader)?;
         let outgoing = Self::decode_members(&mut reader)?;
+        let cluster_version = match is_raised {
+            true => reader.u32()?,
+            false => Self::FIRST_CLUSTER_VERSION,
+        };
+        if is_raised && cluster_version <= Self::FIRST_CLUSTER_VERSION {
+            return Err(DecodeError::Invalid("cluster version"));
+        }
         reader.finish()?;
-        Self::build(members, outgoing).map_err(|_| DecodeError::Invalid("members"))
+        let built = Self::build(members, outgoing).map_err(|_| DecodeError::Invalid("members"))?;
+        Ok(built.raised_to(cluster_version))
     }
 
     fn decode_members(reader: &mut Reader) -> Result<Vec<Member>, DecodeError> {
@@ -407,6 +439,9 @@ impl Configuration {
 }
 
 /// The serde representation of a configuration. Deserializing through it checks the invariants.
+///
+/// A further field would make stored values unreadable in formats without field names. A raised cluster version is therefore
+/// the incarnation of a last outgoing voter with the ID 0, which no member has.
 #[cfg(feature = "serde")]
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Parts {
@@ -417,10 +452,12 @@ struct Parts {
 #[cfg(feature = "serde")]
 impl From<Configuration> for Parts {
     fn from(configuration: Configuration) -> Self {
-        Self {
-            members: configuration.members_in_join_order().cloned().collect(),
-            outgoing: configuration.outgoing,
+        let members = configuration.members_in_join_order().cloned().collect();
+        let (mut outgoing, version) = (configuration.outgoing, configuration.cluster_version);
+        if version > Configuration::FIRST_CLUSTER_VERSION {
+            outgoing.push(Member::new(0, Role::Voter, "").with_incarnation(version.into()));
         }
+        Self { members, outgoing }
     }
 }
 
@@ -428,8 +465,11 @@ impl From<Configuration> for Parts {
 impl TryFrom<Parts> for Configuration {
     type Error = ConfigurationError;
 
-    fn try_from(parts: Parts) -> Result<Self, ConfigurationError> {
-        Self::build(parts.members, parts.outgoing)
+    fn try_from(mut parts: Parts) -> Result<Self, ConfigurationError> {
+        let raised = parts.outgoing.pop_if(|last| last.id == 0);
+        let version = u32::try_from(raised.map_or(0, |it| it.incarnation));
+        let version = version.map_err(|_| ConfigurationError::ZeroId)?;
+        Ok(Self::build(parts.members, parts.outgoing)?.raised_to(version))
     }
 }
 
@@ -478,4 +518,7 @@ pub enum Change {
         /// The member's ID.
         id: NodeId,
     },
+    /// Raises the [cluster version](Configuration::cluster_version), unless it is that high already. Versions of this crate up
+    /// to 0.3.0 cannot decode the result.
+    RaiseClusterVersion(u32),
 }

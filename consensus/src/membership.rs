@@ -232,18 +232,25 @@ impl Raft {
             return Err(Error::ChangeInProgress);
         }
         let mut members = current.members().to_vec();
+        let mut version = current.cluster_version();
         for change in changes {
-            self.make_change(&mut members, change)?;
+            self.make_change(&mut members, &mut version, change)?;
         }
-        let next = current.transition_to(members)?;
+        let next = current.transition_to(members)?.raised_to(version);
         if &next == current {
             return Ok(self.log.position(index).unwrap_or(Position::new(index, 0)));
         }
         Ok(self.append_own(EntryKind::Config, next.encode()))
     }
 
-    fn make_change(&self, members: &mut Vec<Member>, change: &Change) -> Result<(), Error> {
+    fn make_change(
+        &self,
+        members: &mut Vec<Member>,
+        version: &mut u32,
+        change: &Change,
+    ) -> Result<(), Error> {
         match change {
+            Change::RaiseClusterVersion(to) => *version = (*version).max(*to),
             Change::Add(member) => {
                 if member_mut(members, member.id).is_ok() {
                     return Err(Error::InvalidChange("the member already exists"));

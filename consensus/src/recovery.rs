@@ -287,6 +287,12 @@ pub fn force_members(
     }
     let term = recovered.term().saturating_add(1);
     let index = recovered.last_index.saturating_add(1);
+    let known = recovered
+        .configuration
+        .iter()
+        .chain(&recovered.configurations);
+    let version = known.map(|(_, it)| it.cluster_version()).max();
+    let members = members.clone().raised_to(version.unwrap_or_default());
     let hard_state = HardState {
         term,
         vote: None,

@@ -172,7 +172,7 @@ pub use metrics::log_queue::LogQueue;
 pub use metrics::warnings::WarningRecorder;
 pub use node::start::check_engine;
 pub use node::{Listener, Node, NodeBuilder};
-pub use options::{ChangePositions, Options};
+pub use options::Options;
 #[cfg(feature = "encryption")]
 pub use storage::encryption;
 pub use storage::{inspection, recovery};

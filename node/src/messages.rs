@@ -20,12 +20,12 @@
 //!
 //! The freshness question with the highest number has another meaning: a leader queries a follower's failure domain.
 //!
-//! A node disconnects on a message that it does not know.
+//! A node disconnects on a message that it does not know, so a new one needs a new [cluster version](announcements::CLUSTER_VERSION).
 
+pub(crate) mod announcements;
 pub(crate) mod history;
 pub(crate) mod pacing;
 pub(crate) mod spare;
-pub(crate) mod versions;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::message::codec;
@@ -37,8 +37,6 @@ use self::spare::{SPARE, SpareMessage};
 
 /// The bits that every node sets in its handshake. A peer that lacks one is older than the previous release.
 pub(crate) const REQUIRED_CAPABILITIES: u16 = 0b1_1101_0110_1101;
-/// One of these: the node understands [`pacing`] messages. A simulated network that reorders frames omits it.
-pub(crate) const SUPPORTS_PACING: u16 = 1 << 10;
 /// The leader may assign the node's role automatically.
 pub(crate) const AUTOMATIC_ROLE: u16 = 2;
 /// The node connects in response to a handshake, so the receiver keeps its own connection.

@@ -11,17 +11,6 @@ const STANDBYS: usize = 3;
 /// The default size of the page cache.
 pub(crate) const CACHE_BYTES: u64 = 64 << 20;
 
-/// The form of the positions that a node reports in change feeds, webhook requests and exports. It accepts both forms.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ChangePositions {
-    /// With the cluster and its history, such as `1204@3fa2c81b.9d04e7aa`, unless the feed starts at a bare position.
-    #[default]
-    Full,
-    /// Always bare, such as `1204` or `1204-3`. A feed that resumes from such a position cannot detect a restored or cloned cluster.
-    Index,
-}
-
 /// The settings of a node, other than its identity. Start from the default and change fields as needed.
 ///
 /// ```
@@ -113,8 +102,6 @@ pub struct Options {
     pub changes_bytes: u64,
     /// How long these changes are retained. Default: one week.
     pub changes_age: Duration,
-    /// The form of change feed positions. Use the same value on all nodes. Default: full.
-    pub change_positions: ChangePositions,
     /// Disk space to keep free, in bytes. With less, the leader rejects new writes. Capped at a quarter of the file
     /// system. Default: 32 MiB.
     pub reserve_bytes: u64,
@@ -197,7 +184,6 @@ impl Default for Options {
             checkpoint_bytes: 8 << 20,
             changes_bytes: 1 << 30,
             changes_age: Duration::from_secs(7 * 24 * 60 * 60),
-            change_positions: ChangePositions::Full,
             reserve_bytes: 32 << 20,
             page_size: 4096,
             cache_bytes: CACHE_BYTES,

@@ -158,6 +158,9 @@ fn messages() {
 fn persistent_state() {
     let configuration = golden("configuration", &joint().encode());
     assert_eq!(Configuration::decode(&configuration).unwrap(), joint());
+    let raised = joint().raised_to(0x0102_0304);
+    let configuration = golden("configuration-2", &raised.encode());
+    assert_eq!(Configuration::decode(&configuration).unwrap(), raised);
     let state = HardState {
         term: 0x0102_0304_0506,
         vote: Some(0x0a0b_0c0d),

@@ -11,8 +11,14 @@ fn values_survive_serde() {
     fewer.remove(2);
     let joint = configuration.transition_to(fewer).unwrap();
     assert!(joint.is_joint());
-    let text = serde_json::to_string(&joint).unwrap();
-    assert_eq!(serde_json::from_str::<Configuration>(&text).unwrap(), joint);
+    for value in [
+        joint.clone(),
+        joint.raised_to(2),
+        configuration.raised_to(7),
+    ] {
+        let text = serde_json::to_string(&value).unwrap();
+        assert_eq!(serde_json::from_str::<Configuration>(&text).unwrap(), value);
+    }
     let state = HardState {
         term: 3,
         vote: Some(2),

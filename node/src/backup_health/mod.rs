@@ -1,7 +1,7 @@
 //! The health of the continuous backup. The log, the status, the status page and the metrics all report this one assessment.
 //!
 //! It is separate from [`backup`](crate::backup), because a node without one must notice that it stops the backup. Such a node knows
-//! that the cluster has a backup from the other members' capabilities, or from its own [record](crate::settings_record).
+//! that the cluster has a backup from the other members' announcements, or from its own [record](crate::settings_record).
 //!
 //! The uploader reports failed requests. Every other fault, such as a request that hangs, shows as a lack of progress.
 
@@ -16,7 +16,6 @@ use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 
 use crate::backup::progress::Progress;
-use crate::messages::{HAS_BACKUP, LACKS_BACKUP};
 use crate::replica::event::Status;
 use crate::replica::handle::Handle;
 use crate::settings_record::{Setting, SettingsRecord};
@@ -91,8 +90,9 @@ impl BackupHealth {
         if let Some(progress) = self.progress.as_ref().filter(|_| is_leader) {
             return Some(self.assess_uploads(progress));
         }
-        if !is_leader && !self.handle.freshness.has_capability(leader, LACKS_BACKUP) {
-            if self.handle.freshness.has_capability(leader, HAS_BACKUP) {
+        let has_backup = self.handle.announcements.has_backup(leader);
+        if !is_leader && has_backup != Some(false) {
+            if has_backup.is_some() {
                 *self.stopped_at.lock() = None;
             }
             return Some(Assessment::default());
@@ -133,7 +133,7 @@ impl BackupHealth {
 
     fn has_member_with_backup(&self, status: &Status) -> bool {
         let mut members = status.members().iter();
-        members.any(|member| self.handle.freshness.has_capability(member.id, HAS_BACKUP))
+        members.any(|member| self.handle.announcements.has_backup(member.id) == Some(true))
     }
 
     /// Records a stop that a restart would otherwise hide. May block on the disk.

@@ -7,7 +7,6 @@ use ferrolite_consensus::{Index, NodeId};
 use tokio::time::Instant;
 
 use super::{Assessment, BackupHealth, Stop};
-use crate::messages::HAS_BACKUP;
 use crate::replica::UNHEALTHY_WEIGHT;
 use crate::settings_record::Setting;
 
@@ -104,7 +103,7 @@ impl BackupHealth {
         let now = self.handle.lease.now_ms();
         let peers = status.peers.iter().filter(|peer| {
             members.is_voter(peer.id)
-                && self.handle.freshness.has_capability(peer.id, HAS_BACKUP)
+                && self.handle.announcements.has_backup(peer.id) == Some(true)
                 && peer.weight < UNHEALTHY_WEIGHT
                 && peer.matched >= committed
                 && Duration::from_millis(now.saturating_sub(peer.contact_at)) <= peer_timeout

@@ -70,7 +70,7 @@ async fn fingerprint(handle: &Handle, index: Index) -> Result<u32, Failure> {
 }
 
 /// The position at the end of a committed entry.
-pub(super) async fn position_after(handle: &Handle, index: Index) -> Result<FullPosition, Failure> {
+pub(crate) async fn position_after(handle: &Handle, index: Index) -> Result<FullPosition, Failure> {
     let fingerprint = match reach(handle, index).await {
         true => fingerprint(handle, index).await?,
         false => UNKNOWN,
@@ -79,16 +79,6 @@ pub(super) async fn position_after(handle: &Handle, index: Index) -> Result<Full
         position: Position::after(index),
         history: Some(handle.journal.history(fingerprint)),
     })
-}
-
-/// The position that a client gets with an export that ends at this entry.
-pub(crate) async fn export_position(
-    handle: &Handle,
-    index: Index,
-) -> Result<FullPosition, Failure> {
-    Ok(handle
-        .journal
-        .reported(position_after(handle, index).await?))
 }
 
 fn not_reached(handle: &Handle, from: FullPosition) -> Failure {

@@ -12,10 +12,10 @@
 //! concurrent readers share the response. A reader that finds the last response half as old as its bound also sends a
 //! query, but does not wait. Under a steady stream of reads, with a responsive leader, readers therefore never wait.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use ferrolite_consensus::{Index, NodeId};
+use ferrolite_consensus::Index;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -34,8 +34,6 @@ struct State {
     asked: VecDeque<(u64, Instant)>,
     /// The send times of answered queries and the commit indexes received, oldest first.
     known: VecDeque<(Instant, Index)>,
-    /// The capabilities of the peers that have connected.
-    capabilities: HashMap<NodeId, u16>,
     suspends: SuspendDetector,
 }
 
@@ -79,7 +77,6 @@ impl Freshness {
                 next_number: first,
                 asked: VecDeque::new(),
                 known: VecDeque::new(),
-                capabilities: HashMap::new(),
                 suspends: SuspendDetector::new(),
             }),
             answers: watch::Sender::new(0),
@@ -89,23 +86,6 @@ impl Freshness {
     /// The creation time. Nothing is known about earlier times.
     pub(crate) fn began(&self) -> Instant {
         self.began
-    }
-
-    /// Records the capabilities of a peer that has connected.
-    pub(crate) fn note_peer(&self, peer: NodeId, capabilities: u16) {
-        self.state.lock().capabilities.insert(peer, capabilities);
-    }
-
-    /// Whether a peer has connected since this node started.
-    pub(crate) fn has_connected(&self, peer: NodeId) -> bool {
-        self.state.lock().capabilities.contains_key(&peer)
-    }
-
-    /// Whether a peer has announced a capability.
-    pub(crate) fn has_capability(&self, peer: NodeId, capability: u16) -> bool {
-        let state = self.state.lock();
-        let capabilities = state.capabilities.get(&peer);
-        capabilities.is_some_and(|capabilities| capabilities & capability != 0)
     }
 
     /// Decides the action for a reader that needs information more recent than `since`. A query without a response

@@ -70,10 +70,7 @@ impl Connection {
             let count = item.changes.len();
             for (nth, batch) in (1..).zip(item.changes) {
                 let changes = match with_history {
-                    true => {
-                        let history = handle.journal.reported_history(batch.history);
-                        History::prepend(history, &batch.changes)
-                    }
+                    true => History::prepend(batch.history, &batch.changes),
                     false => batch.changes,
                 };
                 let more = nth < count || !item.is_last;

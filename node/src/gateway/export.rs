@@ -9,7 +9,7 @@ use ferrolite_wire::{DatabaseInfo, DumpFraming, Response};
 
 use super::Connection;
 use super::rows::BatchSink;
-use crate::changes::resume::export_position;
+use crate::changes::resume::position_after;
 use crate::sessions::export::{Export, PageSink, Pages, has_database, run_blocking};
 use crate::sessions::failure::Failure;
 use crate::sessions::staleness::Staleness;
@@ -78,7 +78,7 @@ impl Connection {
         let (name, staleness) = self.read_name(&name).await?;
         self.positions.exported = None;
         let copied = self.copy(name, staleness).await?;
-        let position = export_position(&self.context.handle, copied.index).await?;
+        let position = position_after(&self.context.handle, copied.index).await?;
         copied.send(self).await?;
         self.positions.exported = Some(position);
         Ok(())

@@ -34,7 +34,6 @@ use std::sync::{Arc, OnceLock};
 
 use ferrolite_consensus::{ClusterId, Index};
 use ferrolite_wal::frames::TransactionId;
-use ferrolite_wire::changes::{FullPosition, History};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -43,7 +42,6 @@ use self::segment_set::SegmentSet;
 pub(crate) use self::segment_set::{Cursor, Limits, ReadError, Stored};
 use self::webhook::Webhook;
 use crate::error::Error;
-use crate::options::ChangePositions;
 use crate::storage::commit_times::CommitTimes;
 use crate::storage::pages::TransactionIds;
 use crate::storage::store::{CheckpointObserver, Store};
@@ -68,8 +66,6 @@ pub(crate) struct Journal {
     is_ending: AtomicBool,
     /// The id of the cluster, which positions contain.
     pub(crate) cluster: OnceLock<watch::Receiver<ClusterId>>,
-    /// The form in which positions are reported.
-    pub(crate) positions: ChangePositions,
     /// When entries were applied here, for transactions of earlier releases, which carry no time.
     times: CommitTimes,
     writer: Mutex<Writer>,
@@ -91,11 +87,7 @@ struct Writer {
 
 impl Journal {
     /// Opens the journal. The node's files must be ready.
-    pub(crate) fn open(
-        store: &Store,
-        limits: Limits,
-        positions: ChangePositions,
-    ) -> Result<Arc<Self>, Error> {
+    pub(crate) fn open(store: &Store, limits: Limits) -> Result<Arc<Self>, Error> {
         let segment_set =
             SegmentSet::new(store.space.part(DIRECTORY)?, limits, now).of_log(store.log.salt());
         if let Err(error) = segment_set.open() {
@@ -112,21 +104,7 @@ impl Journal {
             writer: Mutex::default(),
             webhook: Webhook::default(),
             cluster: OnceLock::new(),
-            positions,
         }))
-    }
-
-    /// The history that clients and webhook receivers get with a position. Nodes always keep and exchange it.
-    pub(crate) fn reported_history(&self, history: Option<History>) -> Option<History> {
-        history.filter(|_| self.positions == ChangePositions::Full)
-    }
-
-    /// A position as clients and webhook receivers get it.
-    pub(crate) fn reported(&self, position: FullPosition) -> FullPosition {
-        FullPosition {
-            history: self.reported_history(position.history),
-            ..position
-        }
     }
 
     /// The entry `index` has committed a transaction of [`SWITCH`].

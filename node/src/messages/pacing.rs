@@ -1,5 +1,4 @@
-//! The messages with which a leader paces entries and snapshots, for peers with
-//! [`SUPPORTS_PACING`](super::SUPPORTS_PACING).
+//! The messages with which a leader paces entries and snapshots.
 //!
 //! ```text
 //! u8 'W' · u8 version = 1 · u8 kind

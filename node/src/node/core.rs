@@ -69,7 +69,7 @@ impl NodeCore {
             bytes: options.changes_bytes,
             age: options.changes_age,
         };
-        let journal = Journal::open(&store, limits, options.change_positions)?;
+        let journal = Journal::open(&store, limits)?;
         let witness = Arc::clone(&journal);
         let _ = store.witness.set(witness);
         let registry = Arc::default();
@@ -77,7 +77,7 @@ impl NodeCore {
             id,
             journal,
             registry,
-            peer_versions: Default::default(),
+            announcements: Default::default(),
             drain: Default::default(),
             claims: Arc::default(),
             vitals: Default::default(),

@@ -127,8 +127,7 @@ async fn ask(clients: Vec<Builder>, server: &str, resolves_names: bool) -> Resul
     Ok(answer)
 }
 
-/// Parses a node's status. Older versions, and nodes that hide details from unauthenticated clients, report a term and
-/// a role but no cluster id.
+/// Parses a node's status. A node that hides details from unauthenticated clients reports a term and a role but no cluster id.
 fn read(state: &str) -> Option<Answer> {
     let state: Value = serde_json::from_str(state).ok()?;
     let number = |name| state.get(name)?.as_u64();

@@ -14,7 +14,6 @@ use super::{Node, NodeBuilder};
 use crate::certificates::client_builders;
 use crate::embedded::NodeHost;
 use crate::error::Error;
-use crate::options::VOTERS;
 use crate::peers::Addresses;
 use crate::replica::Targets;
 use crate::replica::event::Event;
@@ -233,20 +232,17 @@ impl Joining {
                 self.address, other.id
             )));
         }
-        let voters = count(&members, Role::Voter);
+        let targets = targets(&client).await.map_err(failed)?;
         client.add(self.id, &self.address).await.map_err(failed)?;
         // A spare receives no messages, so the current or a future leader must hear from this node first.
         for member in members.into_iter().filter(|member| member.id != self.id) {
             self.addresses.note(member.id, member.address, None);
             self.handle.send(Event::Meet(member.id));
         }
-        match RoleAssigner::of_roles(&client).await {
+        match targets {
             _ if self.is_non_voter => client.assign(self.id, Role::Standby).await,
-            RoleAssigner::Leader(targets) => self.wait_for_role(&client, targets).await,
-            RoleAssigner::JoiningNode if voters < VOTERS => {
-                client.assign(self.id, Role::Voter).await
-            }
-            RoleAssigner::JoiningNode | RoleAssigner::Clients => Ok(()),
+            Some(targets) => self.wait_for_role(&client, targets).await,
+            None => Ok(()),
         }
         .map_err(|error| self.refused(error.to_string()))?;
         let members = client.cluster().await.unwrap_or_default();
@@ -342,28 +338,12 @@ impl Joining {
     }
 }
 
-/// The party that assigns roles to joining nodes.
-enum RoleAssigner {
-    /// The leader, which maintains these target counts.
-    Leader(Targets),
-    Clients,
-    /// The joining node itself, because leaders of older versions assign no roles.
-    JoiningNode,
-}
-
-impl RoleAssigner {
-    async fn of_roles(client: &Client) -> Self {
-        let state = client.status().await.ok();
-        let state = state.and_then(|text| serde_json::from_str::<Value>(&text).ok());
-        let Some(roles) = state.as_ref().and_then(|state| state.get("roles")) else {
-            return Self::JoiningNode;
-        };
-        let number = |name| usize::try_from(roles.get(name)?.as_u64()?).ok();
-        match (number("voters"), number("standbys")) {
-            (Some(voters), Some(standbys)) => Self::Leader(Targets { voters, standbys }),
-            _ => Self::Clients,
-        }
-    }
+/// The numbers of voters and standbys that the leader maintains. `None` if clients assign roles.
+async fn targets(client: &Client) -> Result<Option<Targets>, ferrolite_client::Error> {
+    let state: Value = serde_json::from_str(&client.status().await?).unwrap_or_default();
+    let number = |pointer| usize::try_from(state.pointer(pointer)?.as_u64()?).ok();
+    let counts = number("/roles/voters").zip(number("/roles/standbys"));
+    Ok(counts.map(|(voters, standbys)| Targets { voters, standbys }))
 }
 
 /// Whether the node is a member. A non-voter is added as a spare, and must also have become a standby.

@@ -3,6 +3,7 @@
 
 mod change_counters;
 mod closed_engine;
+mod cluster_version;
 mod commit_wait;
 mod engine_failure;
 #[cfg(feature = "http")]

@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use ferrolite_consensus::{ClusterId, NodeId, Position};
+use ferrolite_consensus::{NodeId, Position};
 use ferrolite_wire::{Request, Response};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
@@ -33,9 +33,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Claimant {
     pub(crate) id: NodeId,
-    pub(crate) cluster: ClusterId,
     pub(crate) incarnation: u64,
-    /// Its run and the end of its log. Earlier releases announce neither.
+    /// Its run and the end of its log, once its start is recorded.
     pub(crate) standing: Option<(Run, Position)>,
 }
 
@@ -72,7 +71,6 @@ impl Claimant {
         };
         Self {
             id: handle.id,
-            cluster: handle.status.borrow().cluster,
             incarnation: store.incarnation(),
             standing: Some((store.run(), Position::new(index, term))),
         }
@@ -82,13 +80,7 @@ impl Claimant {
     fn identify(self, status: &Value) -> Occupant {
         let number = |pointer| status.pointer(pointer).and_then(Value::as_u64);
         let directory = Run::directory_of(self.incarnation);
-        let is_member = match number("/instance/directory") {
-            Some(found) => found == u64::from(directory),
-            // An earlier release names its cluster, unless that needs a login.
-            None => status
-                .get("cluster")
-                .is_none_or(|it| *it == format!("{:032x}", self.cluster)),
-        };
+        let is_member = number("/instance/directory") == Some(directory.into());
         let process = self.standing.map(|(run, _)| run.process.into());
         match is_member && number("/id") == Some(self.id) {
             false => Occupant::Absent,
@@ -184,7 +176,6 @@ pub(super) async fn admit(
     let (handle, addresses, calls) = (&peering.handle, &*peering.addresses, &*peering.calls);
     let claimant = Claimant {
         id: hello.from,
-        cluster: hello.cluster,
         incarnation: hello.incarnation,
         standing: hello.standing,
     };

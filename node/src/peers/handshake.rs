@@ -11,8 +11,9 @@
 //!          · u32 checksum of its application's SQL functions (0: it has none)
 //!          · u8 length · its Ferrolite version in ASCII
 //!          · u32 directory · u32 process · u64 starts · u64 last log index · u64 its term (absent if its start is not recorded yet)
+//!          · u32 highest cluster version that it supports (absent: 1)
 //! answer   (the only frame back) u8 1: accepted, or u8 0 and a reason in UTF-8
-//!          or, to a hello with the last line: u8 2 and why the caller is a copy, or u8 3 and u64 starts that it has had
+//!          or, to a hello with a run: u8 2 and why the caller is a copy, or u8 3 and u64 starts that it has had
 //! message  (every further frame) see `messages`
 //! ```
 //!
@@ -20,12 +21,12 @@
 //! further bytes at the end of a hello.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use ferrolite_consensus::{ClusterId, Index, NodeId, Position};
+use ferrolite_consensus::{ClusterId, Configuration, Index, NodeId, Position};
 use tokio::sync::watch;
 
-use crate::messages::REQUIRED_CAPABILITIES;
+use crate::messages::announcements::{Announcement, Version};
 use crate::messages::history::{position, put_positions};
-use crate::messages::versions::Version;
+use crate::messages::{HAS_BACKUP, REQUIRED_CAPABILITIES};
 use crate::storage::proof::superblock::Run;
 
 const MAGIC: &[u8; 4] = b"FRLP";
@@ -59,6 +60,8 @@ pub(crate) struct Hello {
     pub(crate) version: Option<Version>,
     /// The node's run, and the end of its log.
     pub(super) standing: Option<(Run, Position)>,
+    /// The highest cluster version that the node supports.
+    pub(super) cluster_version: u32,
 }
 
 /// The response to a [`Hello`].
@@ -132,6 +135,7 @@ impl Hello {
                 run.encode(&mut hello);
                 put_positions(&mut hello, &[last]);
             }
+            hello.put_u32_le(self.cluster_version);
         }
         hello
     }
@@ -150,23 +154,37 @@ impl Hello {
         let capabilities = bytes.get_u16_le();
         let cluster = bytes.get_u128_le();
         let (from, to) = (bytes.get_u64_le(), bytes.get_u64_le());
+        let (incarnation, files_done) = (bytes.get_u64_le(), bytes.get_u64_le());
+        let functions = bytes.try_get_u32_le().unwrap_or(0);
+        let text_bytes = bytes.first().map_or(0, |length| usize::from(*length) + 1);
+        let mut rest = bytes.get(text_bytes..).unwrap_or_default();
+        let mut after = rest;
+        let standing = Run::decode(&mut after).zip(position(&mut after));
+        if standing.is_some() {
+            rest = after;
+        }
         Ok(Self {
             capabilities,
             cluster,
             from,
             to,
-            incarnation: bytes.get_u64_le(),
-            files_done: bytes.get_u64_le(),
-            functions: bytes.try_get_u32_le().unwrap_or(0),
+            incarnation,
+            files_done,
+            functions,
             version: Version::decode(&bytes),
-            standing: Self::decode_standing(&bytes),
+            standing,
+            cluster_version: rest
+                .try_get_u32_le()
+                .unwrap_or(Configuration::FIRST_CLUSTER_VERSION),
         })
     }
 
-    /// Decodes what follows the version at the start of `bytes`.
-    fn decode_standing(bytes: &[u8]) -> Option<(Run, Position)> {
-        let mut rest = bytes.get(usize::from(*bytes.first()?) + 1..)?;
-        Some((Run::decode(&mut rest)?, position(&mut rest)?))
+    pub(super) fn announcement(&self) -> Announcement {
+        Announcement {
+            version: self.version.clone(),
+            cluster_version: self.cluster_version,
+            has_backup: self.capabilities & HAS_BACKUP != 0,
+        }
     }
 
     /// Whether the peer belongs to another cluster, and considers this node one of its members.
@@ -174,9 +192,14 @@ impl Hello {
         self.to == identity.id && ![0, *identity.cluster.borrow()].contains(&self.cluster)
     }
 
-    /// Checks that this node is the intended receiver, and that the peer is the node that CONNECT announced. The error
-    /// gives the reason.
-    pub(super) fn check(&self, identity: &Identity, announced: NodeId) -> Result<(), String> {
+    /// Checks that this node is the intended receiver, that the peer is the node that CONNECT announced, and that it
+    /// supports the cluster's version. The error gives the reason.
+    pub(super) fn check(
+        &self,
+        identity: &Identity,
+        announced: NodeId,
+        cluster_version: Option<u32>,
+    ) -> Result<(), String> {
         let cluster = *identity.cluster.borrow();
         if self.capabilities & REQUIRED_CAPABILITIES != REQUIRED_CAPABILITIES {
             return Err(format!(
@@ -206,6 +229,12 @@ impl Hello {
                 self.cluster
             ));
         }
+        if let Some(needed) = cluster_version.filter(|it| *it > self.cluster_version) {
+            return Err(format!(
+                "node {} runs an older release than the rest of the cluster, which has cluster version {needed}; upgrade that node",
+                self.from
+            ));
+        }
         Ok(())
     }
 }
@@ -226,6 +255,7 @@ mod tests {
             functions,
             version: Some(Version::own()),
             standing: None,
+            cluster_version: 8,
         };
         hello.encode()
     }
@@ -233,6 +263,24 @@ mod tests {
     fn last_fields(hello: BytesMut) -> (Index, u32, Option<Version>) {
         let hello = Hello::decode(hello.freeze()).unwrap();
         (hello.files_done, hello.functions, hello.version)
+    }
+
+    #[test]
+    fn the_cluster_version_follows_an_optional_run() {
+        let mut hello = Hello::decode(encoded(0).freeze()).unwrap();
+        let run = Run::decode(&mut &[9; 16][..]).unwrap();
+        for standing in [None, Some((run, Position::new(1, 2)))] {
+            hello.standing = standing;
+            let bytes = hello.encode().freeze();
+            // 0.3.0 sends no cluster version.
+            for (bytes, version) in [(bytes.slice(..bytes.len() - 4), 1), (bytes, 8)] {
+                let decoded = Hello::decode(bytes).unwrap();
+                assert_eq!(
+                    (decoded.standing, decoded.cluster_version),
+                    (standing, version)
+                );
+            }
+        }
     }
 
     /// The hello of an earlier release is read far enough to refuse it, and a field of a later release is ignored.

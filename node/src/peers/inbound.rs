@@ -60,9 +60,12 @@ pub(crate) async fn accept(peering: &Peering, inbound: Inbound) {
     let admitted = hello.as_ref().ok().filter(|_| inbound.refusal.is_none());
     let claimant = admitted.filter(|hello| hello.claims(identity));
     let claimant = claimant.map(|hello| hello.cluster);
+    let cluster_version = handle.status.borrow().cluster_version();
     let checked = match inbound.refusal {
         Some(reason) => Err(reason),
-        None => hello.and_then(|hello| hello.check(identity, from).map(|()| hello)),
+        None => {
+            hello.and_then(|hello| hello.check(identity, from, cluster_version).map(|()| hello))
+        }
     };
     let member = handle.status.borrow().member(from).cloned();
     // Another data directory with a member's id must not displace the member.
@@ -98,7 +101,7 @@ pub(crate) async fn accept(peering: &Peering, inbound: Inbound) {
     };
     if is_genuine {
         addresses.note(from, address.clone(), member.map(|member| member.address));
-        handle.peer_versions.note(from, hello.version.clone());
+        handle.announcements.note(from, hello.announcement());
     }
     if hello.functions != super::handshake::functions_checksum(&handle.store.functions()) {
         log::warn!(
@@ -107,7 +110,6 @@ pub(crate) async fn accept(peering: &Peering, inbound: Inbound) {
         );
     }
     handle.store.note_peer(from, hello.files_done);
-    handle.freshness.note_peer(from, hello.capabilities);
     let introduction = || Event::PeerAt {
         id: from,
         incarnation: hello.incarnation,

@@ -35,7 +35,7 @@ use crate::buffers::Buffers;
 use crate::certificates::{explain_tls_error, has_certificate};
 use crate::liveness::Redial;
 use crate::messages::{
-    AUTOMATIC_ROLE, HAS_BACKUP, IS_RESPONSE, LACKS_BACKUP, REQUIRED_CAPABILITIES,
+    AUTOMATIC_ROLE, HAS_BACKUP, IS_RESPONSE, LACKS_BACKUP, REQUIRED_CAPABILITIES, announcements,
 };
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
@@ -245,7 +245,8 @@ impl Outbound {
             incarnation: self.identity.incarnation,
             files_done: self.handle.store.mark.done(),
             functions: super::handshake::functions_checksum(&self.handle.store.functions()),
-            version: Some(crate::messages::versions::Version::own()),
+            version: Some(announcements::Version::own()),
+            cluster_version: announcements::CLUSTER_VERSION,
             standing: Claimant::own(&self.handle).standing,
         };
         put_frame(&mut out, &hello.encode())?;

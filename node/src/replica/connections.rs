@@ -12,7 +12,7 @@ use self::pacer::{Pacer, Reassembly};
 use super::Replica;
 use crate::liveness::{Liveness, Redial};
 use crate::messages::pacing::PacingMessage;
-use crate::messages::{FreshnessMessage, PageMessage, PeerMessage, SUPPORTS_PACING};
+use crate::messages::{FreshnessMessage, PageMessage, PeerMessage};
 use crate::replica::event::Connection;
 use crate::replica::transport::Transport;
 
@@ -92,13 +92,10 @@ impl Replica {
     pub(super) fn send_consensus(&mut self, now: u64, message: Message, peers: &mut dyn Transport) {
         let (to, pacers) = (message.to, &mut self.connections.pacers);
         match message.body {
-            Body::Append { .. } | Body::Snapshot { .. } => {
-                if self.node.freshness.has_capability(to, SUPPORTS_PACING) {
-                    let new = || Pacer::new(now, self.raft.options().heartbeat_ms / 2);
-                    pacers.entry(to).or_insert_with(new).push(message);
-                    return;
-                }
-                pacers.remove(&to);
+            Body::Append { .. } | Body::Snapshot { .. } if peers.keeps_order() => {
+                let new = || Pacer::new(now, self.raft.options().heartbeat_ms / 2);
+                pacers.entry(to).or_insert_with(new).push(message);
+                return;
             }
             Body::Heartbeat { .. } if pacers.get(&to).is_some_and(Pacer::is_busy) => {
                 self.raft.note_in_transit(now, to);

@@ -1,5 +1,7 @@
 //! Database [deletion](crate::storage::deletion) on the leader.
 
+pub(super) mod purge;
+
 use ferrolite_consensus::{Error as Refusal, Index, Raft};
 
 use super::leadership::{Leadership, Pending, Phase, Proposed};

@@ -162,6 +162,12 @@ pub(crate) struct Status {
 }
 
 impl Status {
+    /// The replicated version that enables features. `None` on a node that does not follow the log.
+    pub(crate) fn cluster_version(&self) -> Option<u32> {
+        let members = self.configuration.as_ref().filter(|_| !self.is_spare);
+        members.map(Configuration::cluster_version)
+    }
+
     pub(crate) fn leader_id(&self) -> Option<NodeId> {
         self.leader.as_ref().map(|(id, _)| *id)
     }

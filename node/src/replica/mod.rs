@@ -46,7 +46,6 @@ mod membership;
 pub(crate) mod node_state;
 mod outcomes;
 mod propose;
-mod purge_deleted;
 mod reopening;
 mod requests;
 mod retention;
@@ -62,6 +61,7 @@ use ferrolite_consensus::{ClusterId, Index, NodeId, Raft, Term};
 use tokio::sync::{oneshot, watch};
 
 use self::connections::Connections;
+use self::deletion::purge::Purge;
 use self::divergence::history::History;
 use self::divergence::probation::Probation;
 use self::divergence::states::Dispute;
@@ -72,7 +72,6 @@ use self::leadership::{Leadership, Phase};
 use self::membership::preference::Preference;
 use self::membership::roles::Roles;
 use self::membership::spares::Spares;
-use self::purge_deleted::Purge;
 use self::requests::Requests;
 use crate::databases::checkpoint::Job;
 use crate::error::Error;
@@ -172,6 +171,9 @@ impl Replica {
         }
         let mut configurations: Vec<_> = recovered.configuration.iter().cloned().collect();
         configurations.extend(recovered.configurations.iter().cloned());
+        for (_, configuration) in &configurations {
+            membership::cluster_version::check(configuration)?;
+        }
         let applied = recovered.applied;
         let raft = Raft::new(
             0,

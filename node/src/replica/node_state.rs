@@ -9,7 +9,7 @@ use crate::databases::freshness::Freshness;
 use crate::databases::live::Registry;
 use crate::databases::read_index::ReadIndex;
 use crate::journal::Journal;
-use crate::messages::versions::PeerVersions;
+use crate::messages::announcements::Announcements;
 use crate::replica::SpareInbox;
 use crate::replica::claims::Claims;
 use crate::replica::drain::Drain;
@@ -30,7 +30,7 @@ pub(crate) struct NodeState {
     pub(crate) freshness: Arc<Freshness>,
     /// The confirmations of linearizable reads, while it is a follower.
     pub(crate) read_index: ReadIndex,
-    pub(crate) peer_versions: PeerVersions,
+    pub(crate) announcements: Announcements,
     pub(crate) lease: Arc<Lease>,
     /// The sessions that a planned handover waits for.
     pub(crate) drain: Drain,

@@ -14,7 +14,7 @@
 //! log for long. A receiver that accepts pages more slowly than new ones are written would not catch up with the log
 //! either.
 //!
-//! Before a [deleted database](super::purge_deleted), nothing is kept for unreachable members, and every node keeps
+//! Before a [deleted database](super::deletion::purge), nothing is kept for unreachable members, and every node keeps
 //! what the backup lacks.
 //!
 //! On a [nearly full](crate::storage::disk_space) disk, all entries that no reachable member needs are dropped, however

@@ -16,4 +16,9 @@ pub(crate) trait Transport: Send {
 
     /// Writes the queued messages.
     fn flush(&mut self);
+
+    /// Whether the messages to a peer arrive in order, which pacing needs. Only a simulated network reorders them.
+    fn keeps_order(&self) -> bool {
+        true
+    }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::messages::PeerMessage;
-use crate::messages::versions::Version;
+use crate::messages::announcements::Version;
 use crate::peers::handshake::{Answer, Hello};
 use crate::storage::identity::SavedHardState;
 use crate::storage::proof::manifest::Manifest;

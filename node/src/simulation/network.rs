@@ -18,6 +18,11 @@ pub trait Network: Send {
     ///
     /// A node detects a [silent](Redial::Silent) connection only after it has been [reported](super::SimNode::connected).
     fn redial(&mut self, _to: NodeId, _cause: Redial) {}
+
+    /// Whether the frames to a node arrive in order. A leader then paces what it sends, like a real one.
+    fn keeps_order(&self) -> bool {
+        false
+    }
 }
 
 /// Adapts the simulated network to the replica's transport.
@@ -59,4 +64,8 @@ impl Transport for SimTransport {
     }
 
     fn flush(&mut self) {}
+
+    fn keeps_order(&self) -> bool {
+        self.network.keeps_order()
+    }
 }

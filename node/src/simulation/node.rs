@@ -22,7 +22,8 @@ use crate::backup::shipper::Shipper;
 use crate::databases::checkpoint::{Checkpointer, Job};
 use crate::databases::follower_reads;
 use crate::error::Error;
-use crate::messages::{PeerMessage, SUPPORTS_PACING};
+use crate::messages::PeerMessage;
+use crate::messages::announcements::{Announcement, CLUSTER_VERSION};
 use crate::node::core::{self, NodeCore};
 use crate::options::Options;
 use crate::peers::admission::{Claimant, Occupant};
@@ -83,16 +84,7 @@ pub struct Greeting {
     leaves_role: bool,
     /// A real node learns these by connecting back.
     members: Option<Configuration>,
-    capabilities: u16,
-}
-
-impl Greeting {
-    /// Also announces that the node supports pacing, which needs a network that keeps frames in order.
-    #[must_use]
-    pub const fn with_pacing(mut self) -> Self {
-        self.capabilities |= SUPPORTS_PACING;
-        self
-    }
+    has_backup: bool,
 }
 
 /// What a node finds at a member's known address when the member calls from another.
@@ -370,7 +362,7 @@ impl SimNode {
             cluster: *self.cluster.borrow(),
             leaves_role: self.leaves_role,
             members: self.handle.status.borrow().configuration.clone(),
-            capabilities: 0,
+            has_backup: self.handle.store.has_backup(),
         }
     }
 
@@ -408,7 +400,12 @@ impl SimNode {
             return false;
         }
         self.handle.store.note_peer(peer.id, peer.files_done);
-        self.handle.freshness.note_peer(peer.id, peer.capabilities);
+        let announcement = Announcement {
+            version: None,
+            cluster_version: CLUSTER_VERSION,
+            has_backup: peer.has_backup,
+        };
+        self.handle.announcements.note(peer.id, announcement);
         self.handle.send(Event::PeerAt {
             id: peer.id,
             incarnation: peer.incarnation,

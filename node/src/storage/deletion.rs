@@ -1,8 +1,6 @@
 //! Database deletion: its representation in the log, and its effect on a node.
 //!
 //! A database is deleted by a single-entry transaction that leaves it with only a [blank page](ferrolite_pager::blank).
-//! This needs no new format and no capability negotiation: an older version treats the result as an empty database and
-//! continues, and the file is removed once that node is upgraded.
 //!
 //! ```text
 //!  old transactions ─► deletion ─► transactions of the next database of that name

@@ -8,6 +8,7 @@ use ferrolite_consensus::{
 use super::log_writer::record;
 use crate::environment::Random;
 use crate::error::Error;
+use crate::messages::announcements::CLUSTER_VERSION;
 use crate::storage::deletion::is_deletion_entry;
 use crate::storage::membership;
 use crate::storage::proof::chain::Link;
@@ -97,7 +98,7 @@ impl Store {
         let member = Member::new(id, Role::Voter, address).with_incarnation(self.incarnation());
         let configuration = Configuration::new(vec![member]).map_err(consensus::Error::from)?;
         let cluster = random_cluster(self.random())?;
-        let (state, first) = bootstrap(cluster, &configuration);
+        let (state, first) = bootstrap(cluster, &configuration.raised_to(CLUSTER_VERSION));
         // Write the entry first: a crash in between leaves a directory without a cluster, which bootstraps again.
         self.log.append(&[record(&first)])?;
         self.log.sync()?;

@@ -22,6 +22,7 @@ use crate::environment::SystemRandom;
 use crate::environment::data_directory::DataDirectory;
 
 use crate::error::Error;
+use crate::messages::announcements::CLUSTER_VERSION;
 use crate::options::Options;
 use crate::settings_record::Record as Settings;
 use crate::storage::log_writer::record;
@@ -268,7 +269,11 @@ fn force(
     let members =
         Configuration::in_join_order(members.collect()).map_err(consensus::Error::from)?;
     let cluster = initial_state::random_cluster(&SystemRandom)?;
-    Ok(force_members(recovered, cluster, &members)?)
+    Ok(force_members(
+        recovered,
+        cluster,
+        &members.raised_to(CLUSTER_VERSION),
+    )?)
 }
 
 /// The members in the log's last configuration, with their addresses.

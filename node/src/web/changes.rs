@@ -42,8 +42,7 @@ pub(super) async fn stream(
             let changes = Changes::decode(&some.changes);
             let changes = changes.map_err(|error| http_failure(failure::Failure::from(error)))?;
             charge.settle(bytes);
-            let history = handle.journal.reported_history(some.history);
-            sink.set_history(history.filter(|_| !is_bare));
+            sink.set_history(some.history.filter(|_| !is_bare));
             sink.take(&changes).await?;
         }
         if next.is_last {

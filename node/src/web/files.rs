@@ -7,7 +7,7 @@ use ferrolite_pager::blank_page;
 
 use super::replicas::Snapshot;
 use super::session::{check_name, http_failure, staleness};
-use crate::changes::resume::export_position;
+use crate::changes::resume::position_after;
 use crate::context::Context;
 use crate::sessions::export::{Export, PageSink, Pages};
 use crate::sessions::failure;
@@ -44,7 +44,7 @@ pub(super) async fn export(
     };
     let copied = copied.map_err(http_failure)?;
     file.set_position(
-        export_position(handle, copied.index)
+        position_after(handle, copied.index)
             .await
             .map_err(http_failure)?,
     );

@@ -166,7 +166,7 @@ fn of_replica(context: &Context, started: SystemTime) -> Vec<Option<Family>> {
         let lag = status.last.saturating_sub(peer.matched);
         sample(&[("node", &peer.id)], float(lag))
     });
-    let versions = handle.peer_versions.of(status.configuration.as_ref());
+    let versions = handle.announcements.versions(status.configuration.as_ref());
     let version =
         |(id, version): (u64, String)| sample(&[("node", &id), ("version", &version)], 1.0);
     let versions = versions.into_iter().map(version);

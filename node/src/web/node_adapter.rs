@@ -259,8 +259,8 @@ impl Node for NodeAdapter {
         files::export(&self.context, database, reads, file).await
     }
 
-    fn horizon(&self) -> Option<Horizon> {
-        Some(self.context.handle.horizon())
+    fn horizon(&self) -> Horizon {
+        self.context.handle.horizon()
     }
 
     async fn resolve(&self, database: &str, ticket: Ticket) -> Option<Outcome> {
@@ -348,7 +348,7 @@ impl Node for NodeAdapter {
 
     fn peer_versions(&self) -> std::collections::BTreeMap<u64, String> {
         let members = self.handle().status().configuration;
-        self.handle().peer_versions.of(members.as_ref())
+        self.handle().announcements.versions(members.as_ref())
     }
 
     fn protection(&self) -> ferrolite_http::Protection {

@@ -42,7 +42,7 @@ pub(super) async fn issue(
     caller.begin_check();
     let (mut subject, is_unchecked) =
         Subject::of_request(Arc::clone(users), &caller.caller, &claim(credentials)).await;
-    // A proxy or a node of 0.1.0 does not describe the client whose rights have to be watched. A client without a name is then
+    // A proxy does not describe the client whose rights have to be watched. A client without a name is then
     // anonymous, unless it has more rights than that: then it is local to the forwarding node, or a node itself.
     if let Some(client) = subject.forwarding_for(forwarded.user) {
         let is_client = match forwarded.rights {

@@ -45,21 +45,6 @@ async fn a_bare_position_gets_bare_positions() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn index_positions() {
-    let cluster = Cluster::with_options(1, &["--change-positions", "index"]).await;
-    let index: u64 = write(&cluster).await.parse().unwrap();
-    let json = output(&cluster, "first", "json").await;
-    assert!(
-        json.starts_with(&format!(r#"{{"position":"{index}","#)),
-        "{json}"
-    );
-    assert_eq!(
-        output(&cluster, &index.to_string(), "sql").await,
-        "BEGIN;\nINSERT OR REPLACE INTO \"t\"(rowid,\"a\") VALUES(2,2);\nCOMMIT;\n"
-    );
-}
-
 /// A process that is killed on drop.
 struct Running(Child);
 

@@ -44,9 +44,14 @@ pub(crate) struct Outbox {
     pub(crate) life: u64,
     pub(crate) queue: UnboundedSender<Frame>,
     pub(crate) connections: Connections,
+    pub(crate) is_paced: bool,
 }
 
 impl Network for Outbox {
+    fn keeps_order(&self) -> bool {
+        self.is_paced
+    }
+
     fn send(&mut self, to: u64, bytes: Bytes) {
         let frame = Frame {
             from: self.from,
@@ -77,7 +82,7 @@ pub(crate) struct NetworkState {
     pub(crate) connections: Connections,
     /// For each `(from, to)` pair, the last time that the receiver was reported as unreachable.
     last_reported: RefCell<BTreeMap<(u64, u64), Duration>>,
-    links: Links,
+    pub(crate) links: Links,
     loss_percent: u8,
     double_percent: u8,
     late_percent: u8,
@@ -258,11 +263,7 @@ fn introduce(
     let Some(sender) = sender else {
         return false;
     };
-    let greeting = match world.network.links.is_paced.get() {
-        true => sender.greeting().with_pacing(),
-        false => sender.greeting(),
-    };
-    let welcome = receiver.admit(&sender, None) && receiver.greet(&greeting);
+    let welcome = receiver.admit(&sender, None) && receiver.greet(&sender.greeting());
     if welcome {
         world.network.introduced.borrow_mut().insert(pair);
     }

@@ -354,6 +354,7 @@ impl World {
                     life: machine.life,
                     queue: self.queue.clone(),
                     connections: self.network.connections.clone(),
+                    is_paced: self.network.links.is_paced.get(),
                 }),
                 bucket: Some(self.bucket_handle(id)),
                 bootstrap,

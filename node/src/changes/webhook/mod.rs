@@ -249,7 +249,6 @@ impl Deliverer<'_> {
 
     fn advance(&mut self, position: FullPosition) {
         self.position = position;
-        let position = self.handle.journal.reported(position);
         self.handle.journal.webhook.update(|state| {
             state.position = Some(position.to_string());
             state.through = position.position.whole();
@@ -257,9 +256,7 @@ impl Deliverer<'_> {
     }
 
     /// Logs and counts a gap, and queues it for the receiver.
-    fn report(&mut self, mut gap: Gap) {
-        let journal = &self.handle.journal;
-        (gap.after, gap.through) = (journal.reported(gap.after), journal.reported(gap.through));
+    fn report(&mut self, gap: Gap) {
         log::error!(database = self.config.database; "webhook delivery {gap}; resynchronize the receiver from an export");
         self.handle.journal.webhook.update(|state| {
             state.gaps += 1;
@@ -345,8 +342,7 @@ impl Deliverer<'_> {
 
     /// The request body for these messages and the queued gaps.
     fn envelope(&self, messages: &[Message]) -> Option<String> {
-        let (node, positions) = (self.handle.id, self.handle.journal.positions);
-        payload::envelope(self.config, node, positions, messages, &self.gaps)
+        payload::envelope(self.config, self.handle.id, messages, &self.gaps)
     }
 
     /// Makes one attempt to report the queued gaps. A receiver that rejects a request without changes gets them with the next changes.

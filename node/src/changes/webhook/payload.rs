@@ -19,7 +19,6 @@ use serde::{Serialize, Serializer};
 use super::WebhookConfig;
 use super::gap::{Gap, Reason};
 use crate::changes::filter::{former_name, owner};
-use crate::options::ChangePositions;
 
 /// All changes of a transaction.
 #[derive(Debug)]
@@ -104,8 +103,7 @@ struct Envelope<'a> {
 #[derive(Serialize)]
 struct Group<'a> {
     index: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    position: Option<String>,
+    position: String,
     commit_timestamp: u64,
     events: Vec<Event<'a>>,
 }
@@ -170,7 +168,6 @@ fn blobs<'a>(row: Option<&BTreeMap<&'a str, Field<'a>>>) -> Vec<&'a str> {
 pub(super) fn envelope(
     config: &WebhookConfig,
     node: u64,
-    positions: ChangePositions,
     messages: &[Message],
     gaps: &[Gap],
 ) -> Option<String> {
@@ -198,7 +195,7 @@ pub(super) fn envelope(
         });
         Group {
             index: message.index,
-            position: (positions == ChangePositions::Full).then(|| message.position.to_string()),
+            position: message.position.to_string(),
             commit_timestamp: message.time,
             events: events.collect(),
         }
@@ -339,7 +336,7 @@ mod tests {
         let mut config = WebhookConfig::read("stdout").unwrap();
         config.service = "s".to_owned();
         let body = |config: &WebhookConfig| {
-            let body = envelope(config, 1, ChangePositions::Full, &messages, &[])?;
+            let body = envelope(config, 1, &messages, &[])?;
             Some(serde_json::from_str::<serde_json::Value>(&body).unwrap())
         };
         let mut expected = json!({

@@ -12,12 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_client::Builder;
-use ferrolite_consensus::{Configuration, NodeId, Role};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use ferrolite_consensus::{Configuration, Role};
+use tokio::time::timeout;
 
 use self::record::Record;
 use self::search::Leader;
-use crate::messages::{FreshnessMessage, PeerMessage};
 use crate::peers::Addresses;
 use crate::replica::SpareView;
 use crate::replica::event::{Event, Status};
@@ -29,8 +28,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_secs(8);
 /// The minimum timeout of a query.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1500);
-/// Interval between checks whether the leader has connected to this node.
-const CONNECTION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The record of a node that was a spare when it stopped.
 pub(super) fn read_record(handle: &Handle) -> Option<Record> {
@@ -248,27 +245,9 @@ impl Spare {
 
     /// Updates the copy of the leader's users. Returns whether it has succeeded.
     async fn copy_users(&self, leader: &Leader) -> bool {
-        self.await_connection(leader.id).await;
         let copy = self.users.copy_from(leader.id);
         let copied = self.users.confirmations.run(timeout(self.timeout(), copy));
         matches!(copied.await, Ok(Some(())))
-    }
-
-    /// Waits a limited time until a peer has connected to this node.
-    async fn await_connection(&self, peer: NodeId) {
-        if self.handle.freshness.has_connected(peer) {
-            return;
-        }
-        // The response makes it connect.
-        let probe = PeerMessage::Freshness(FreshnessMessage::WhichDomain);
-        self.handle.send(Event::Send(peer, probe));
-        let deadline = Instant::now() + self.timeout();
-        while !self.handle.freshness.has_connected(peer) {
-            tokio::select! {
-                () = sleep(CONNECTION_POLL_INTERVAL) => {}
-                () = sleep_until(deadline) => return,
-            }
-        }
     }
 
     /// Brings the file up to date. After a failure, the next call tries again.

@@ -163,7 +163,9 @@ impl Replica {
         let mut at = 0;
         while self.is_settled() {
             let Some(change) = self.requests.changes.get(at) else {
-                self.advance_roles(now);
+                if !self.raise_cluster_version(now) {
+                    self.advance_roles(now);
+                }
                 return;
             };
             if change.is_abandoned() {

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use ferrolite_consensus::{Index, NodeId};
 use tokio::sync::oneshot;
 
-use crate::messages::HAS_BACKUP;
 use crate::options::Options;
 use crate::replica::Replica;
 use crate::replica::health::Backoff;
@@ -63,8 +62,9 @@ impl Replica {
         self.preference.check_at = now.saturating_add(CHECK_INTERVAL_MS);
         let commit = std::mem::replace(&mut self.preference.earlier_commit, self.raft.commit());
         // A leader without the backup would transfer leadership back.
-        let keeps_backup =
-            |id| !self.preference.has_backup || self.node.freshness.has_capability(id, HAS_BACKUP);
+        let keeps_backup = |id| {
+            !self.preference.has_backup || self.node.announcements.has_backup(id) == Some(true)
+        };
         let candidates: Vec<_> = self
             .healthy_voters(now)
             .filter(|peer| peer.weight < weight && peer.matched >= commit && keeps_backup(peer.id))

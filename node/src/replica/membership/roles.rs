@@ -7,8 +7,7 @@
 //!
 //! A role that an operator has assigned to a non-voter is kept. The configuration marks such a member by recording its
 //! incarnation. Voters always have their incarnation recorded, a manual role change records it
-//! ([`Change::SetIncarnation`]), and the rule records it only when it promotes a member to voter. Older nodes read such
-//! configurations like any other.
+//! ([`Change::SetIncarnation`]), and the rule records it only when it promotes a member to voter.
 //!
 //! A node that no leader contacts, because it is a spare or has moved, repeatedly introduces itself to all nodes that
 //! it knows until it hears from a leader. The leader thus learns its address and that it is alive. The leader queries
@@ -351,7 +350,7 @@ impl Replica {
     fn ask_domains(&mut self, now: u64) {
         for peer in self.raft.peers() {
             let domain = self.roles.domains.entry(peer.id).or_default();
-            if now >= domain.ask_at && self.node.freshness.has_connected(peer.id) {
+            if now >= domain.ask_at {
                 domain.ask_at = now.saturating_add(DOMAIN_QUERY_INTERVAL_MS);
                 let question = PeerMessage::Freshness(FreshnessMessage::WhichDomain);
                 self.messages.push((peer.id, question));

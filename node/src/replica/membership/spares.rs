@@ -12,11 +12,11 @@ use ferrolite_consensus::{Configuration, Index, Message, NodeId, Role, Term};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
+use crate::messages::PeerMessage;
 use crate::messages::spare::{SpareMessage, UsersAnswer, UsersQuestion};
-use crate::messages::{PageMessage, PeerMessage};
 use crate::replica::Replica;
 
-/// Interval between a leader's attempts to reach the spares that it has not notified yet.
+/// Interval between a leader's attempts to reach the spares that have not connected yet.
 const RETRY_INTERVAL_MS: u64 = 1000;
 
 /// The cluster, as a spare has last seen it.
@@ -118,7 +118,7 @@ impl Replica {
         self.spares.view = None;
         let news = (self.term, self.raft.configuration_index());
         let is_new = news != self.spares.news;
-        if !is_new && self.spares.unknown.is_empty()
+        if !is_new && (self.spares.unknown.is_empty() || now < self.spares.retry_at)
             || news.1 > self.raft.commit()
             || !self.published.borrow().serves
         {
@@ -134,23 +134,16 @@ impl Replica {
             due = std::mem::replace(&mut self.spares.notified, spares.clone());
             due.retain(|id| members.member(*id).is_none());
             due.extend(spares);
-            (self.spares.news, self.spares.retry_at) = (news, now);
+            self.spares.news = news;
         }
-        let retries = now >= self.spares.retry_at;
-        if retries {
-            self.spares.retry_at = now.saturating_add(RETRY_INTERVAL_MS);
-        }
+        self.spares.retry_at = now.saturating_add(RETRY_INTERVAL_MS);
         for id in due.into_iter().filter(|id| *id != self.node.id) {
-            if self.node.freshness.has_connected(id) {
-                let notice = PeerMessage::Spare(SpareMessage::Notice);
-                self.messages.push((id, notice));
-            } else if members.member(id).is_some() {
+            self.messages
+                .push((id, PeerMessage::Spare(SpareMessage::Notice)));
+            // A node without a leader connects to any node that has contacted it.
+            if members.member(id).is_some() && self.node.announcements.cluster_version(id).is_none()
+            {
                 self.spares.unknown.push(id);
-                if retries {
-                    // A node without a leader connects to any node that has contacted it.
-                    let progress = PageMessage::Progress(self.node.store.mark.done());
-                    self.messages.push((id, PeerMessage::Page(progress)));
-                }
             }
         }
     }

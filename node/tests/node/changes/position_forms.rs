@@ -1,8 +1,8 @@
-//! A feed that starts at a bare position reports bare positions, and so does every feed of a node with `ChangePositions::Index`.
+//! A feed that starts at a bare position reports bare positions.
 
 use ferrolite_client::changes::FullPosition;
 use ferrolite_client::{ChangesFrom, ChangesOptions, Client};
-use ferrolite_node::{ChangePositions, Node, Options};
+use ferrolite_node::{Node, Options};
 
 use super::http::Events;
 use super::positions::run;
@@ -68,25 +68,6 @@ async fn follow_the_start_position() {
     for start in [full.position.to_string(), full.position.index.to_string()] {
         assert_form(&nodes[..2], &start, true).await;
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn are_bare_with_the_setting() {
-    let root = tempfile::tempdir().unwrap();
-    let mut options = Options::default();
-    options.change_positions = ChangePositions::Index;
-    let nodes = three(|id| builder(id, root.path(), options.clone())).await;
-    let writer = client(nodes[0].address()).await;
-    let bare = write(&writer).await;
-    for start in ["first", "now", &bare.to_string()] {
-        assert_form(&nodes[..2], start, true).await;
-    }
-    let exported = Events::get(&nodes[0], "/app/db/backup", "").await.position;
-    assert!(!exported.unwrap().contains('@'));
-    // Full positions are still checked.
-    let foreign = ChangesOptions::after("1@00000001.00000001".parse().unwrap());
-    let error = writer.changes(foreign).await.unwrap_err();
-    assert!(error.to_string().contains("another cluster"), "{error}");
 }
 
 /// A stream from a bare position stays bare when it reconnects, and still notices that it has reached another cluster.

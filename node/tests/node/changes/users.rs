@@ -261,7 +261,7 @@ async fn greet(node: &Node, address: &str, abilities: u16) -> Vec<u8> {
     answer.split_off(4)
 }
 
-/// Users are recorded although a member has never connected. A peer before the previous release, which would reject such a log, is refused.
+/// Users are recorded although a member has never connected. Older peers are refused, each with its remedy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_are_logged_while_a_member_is_silent() {
     const PREVIOUS_RELEASE: u16 = 0x1d6d;
@@ -303,7 +303,9 @@ async fn users_are_logged_while_a_member_is_silent() {
         refusal.starts_with('\0') && refusal.contains("upgrade all nodes to 0.3.0 first"),
         "{refusal}"
     );
-    assert_eq!(greet(&nodes[0], &address, PREVIOUS_RELEASE).await, [1]);
+    // A new cluster has the latest cluster version.
+    let refusal = greet(&nodes[0], &address, PREVIOUS_RELEASE).await;
+    assert!(refusal.starts_with(b"\0") && refusal.ends_with(b"upgrade that node"));
     ada.remove(9).await.unwrap();
     assert_eq!(teller().await.as_deref(), Some("ada"));
     for node in nodes {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolite_client::{Client, params};
-use ferrolite_node::{Certificates, ChangePositions, Node, Options, WebhookConfig};
+use ferrolite_node::{Certificates, Node, Options, WebhookConfig};
 use ferrolite_users::schema::{DATABASE, TABLES};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -141,41 +141,6 @@ async fn any_success_status_is_accepted() {
         (webhook["requests"] == 7).then(|| webhook["failures"].clone())
     });
     assert_eq!(failures.await, 1);
-    node.stop().await;
-}
-
-/// With `ChangePositions::Index`, a message has only rqlite's fields, and a gap has bare positions.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_full_positions() {
-    let root = tempfile::tempdir().unwrap();
-    let mut receiver = Gated::new(root.path(), Some(1)).await;
-    let mut options = Options::default();
-    options.change_positions = ChangePositions::Index;
-    let builder = builder(1, root.path(), options).bootstrap();
-    let node = start(&builder.post_changes(receiver.posts.clone())).await;
-    let writer = client(node.address()).await;
-    run(&writer, USERS).await;
-    insert(&writer, 1).await;
-    eventually("the status shows the gap", async || {
-        (status(&node).await["webhook"]["gaps"] == 1).then_some(())
-    })
-    .await;
-    receiver.is_open.store(true, Ordering::SeqCst);
-    insert(&writer, 2).await;
-    let mut post = receiver.accepted.recv().await.unwrap();
-    for end in ["after", "through"] {
-        post["gaps"][0][end]
-            .as_str()
-            .unwrap()
-            .parse::<u64>()
-            .unwrap();
-    }
-    while post["payload"] == json!([]) {
-        post = receiver.accepted.recv().await.unwrap();
-    }
-    let mut fields: Vec<_> = post["payload"][0].as_object().unwrap().keys().collect();
-    fields.sort();
-    assert_eq!(fields, ["commit_timestamp", "events", "index"]);
     node.stop().await;
 }
 

@@ -73,7 +73,9 @@ async fn greet(files: &Certificates, node: &Node, id: u64) -> Result<Socket, Str
         .encode(&mut message)
         .unwrap();
     let numbers = [0, 0, id, node.id(), 0, 0].map(u64::to_le_bytes).concat();
-    let hello = [&b"FRLP\x01\0\x6d\x1d"[..], &numbers].concat();
+    // No functions, the release "1" and cluster version 2.
+    let rest = b"\0\0\0\0\x011\x02\0\0\0";
+    let hello = [&b"FRLP\x01\0\x6d\x1d"[..], &numbers, rest].concat();
     message.extend_from_slice(&u32::try_from(hello.len()).unwrap().to_le_bytes());
     message.extend_from_slice(&crc32fast::hash(&hello).to_le_bytes());
     message.extend_from_slice(&hello);

@@ -55,7 +55,7 @@ struct Flow {
 pub(crate) struct Links {
     /// `None` if the bandwidth is unlimited.
     pub(crate) bandwidth: Cell<Option<Bandwidth>>,
-    /// Whether nodes announce that they support pacing.
+    /// Whether leaders pace what they send.
     pub(crate) is_paced: Cell<bool>,
     /// The bytes that were sent in frames with data.
     pub(crate) data_bytes: Cell<u64>,

@@ -1,13 +1,16 @@
-//! The Ferrolite versions that peers announce in their handshakes.
+//! What peers announce about themselves in their handshakes.
 //!
-//! A version stays known while its node is down, until this node restarts. It is only reported: what a peer understands
-//! is decided by its [capabilities](super).
+//! An announcement stays known while its node is down, until this node restarts. No feature depends on it: what a cluster may
+//! use is decided by its replicated [cluster version](CLUSTER_VERSION).
 
 use std::collections::BTreeMap;
 
 use bytes::{BufMut, BytesMut};
 use ferrolite_consensus::{Configuration, NodeId};
 use parking_lot::Mutex;
+
+/// The highest cluster version that this release supports, and that of a new cluster. `node/FORMATS.md` lists the versions.
+pub(crate) const CLUSTER_VERSION: u32 = 2;
 
 const MAX_BYTES: usize = 64;
 
@@ -35,27 +38,43 @@ impl Version {
     }
 }
 
-/// See the [module](self).
-#[derive(Debug, Default)]
-pub(crate) struct PeerVersions(Mutex<BTreeMap<NodeId, Version>>);
+/// What one peer has announced.
+#[derive(Debug, Clone)]
+pub(crate) struct Announcement {
+    /// Its release, which is only reported.
+    pub(crate) version: Option<Version>,
+    /// The highest cluster version that it supports.
+    pub(crate) cluster_version: u32,
+    /// Whether it uploads a backup while it is the leader.
+    pub(crate) has_backup: bool,
+}
 
-impl PeerVersions {
+/// The latest announcement of each peer.
+#[derive(Debug, Default)]
+pub(crate) struct Announcements(Mutex<BTreeMap<NodeId, Announcement>>);
+
+impl Announcements {
     /// Replaces what is known about a peer.
-    pub(crate) fn note(&self, peer: NodeId, version: Option<Version>) {
-        let mut versions = self.0.lock();
-        match version {
-            Some(version) => versions.insert(peer, version),
-            None => versions.remove(&peer),
-        };
+    pub(crate) fn note(&self, peer: NodeId, announcement: Announcement) {
+        self.0.lock().insert(peer, announcement);
     }
 
-    /// The last version of each member that has connected.
-    pub(crate) fn of(&self, members: Option<&Configuration>) -> BTreeMap<NodeId, String> {
-        let versions = self.0.lock();
+    /// `None` if the peer has not connected.
+    pub(crate) fn cluster_version(&self, peer: NodeId) -> Option<u32> {
+        Some(self.0.lock().get(&peer)?.cluster_version)
+    }
+
+    /// `None` if the peer has not connected.
+    pub(crate) fn has_backup(&self, peer: NodeId) -> Option<bool> {
+        Some(self.0.lock().get(&peer)?.has_backup)
+    }
+
+    /// The last release of each member that has connected.
+    pub(crate) fn versions(&self, members: Option<&Configuration>) -> BTreeMap<NodeId, String> {
+        let known = self.0.lock();
+        let version = |id| Some((id, known.get(&id)?.version.clone()?.0));
         let members = members.into_iter().flat_map(Configuration::members);
-        members
-            .filter_map(|member| Some((member.id, versions.get(&member.id)?.0.clone())))
-            .collect()
+        members.filter_map(|member| version(member.id)).collect()
     }
 }
 

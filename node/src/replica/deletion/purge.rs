@@ -2,7 +2,7 @@
 //!
 //! Normally the log drops old entries only when there are too many, which may never happen with few writes. Every node
 //! that has applied a deletion therefore checkpoints shortly afterwards. It then drops the log before the deletion
-//! [as far as](super::retention) it is not needed: the database files contain it, no transaction or reader refers to
+//! [as far as](crate::replica::retention) it is not needed: the database files contain it, no transaction or reader refers to
 //! it, no snapshot in transfer needs it, and all reachable members have it. An offline member receives a snapshot when
 //! it returns. Other stale data in the log's files is erased too
 //! ([`Log::erase_prefix`](ferrolite_wal::Log::erase_prefix)), and so is a partly received snapshot.
@@ -16,8 +16,8 @@
 
 use ferrolite_consensus::Index;
 
-use super::{Phase, Replica};
 use crate::databases::checkpoint::Job;
+use crate::replica::{Phase, Replica};
 
 /// Delay after a deletion, so that followers that are about to fetch the same entries can still get them from the log.
 const INITIAL_DELAY_MS: u64 = 1000;
@@ -42,7 +42,7 @@ enum BackupWait {
 
 /// The pending purge.
 #[derive(Debug, Default)]
-pub(super) struct Purge {
+pub(in crate::replica) struct Purge {
     /// The first and the last deletion entry that may be preceded by data of the deleted database.
     deletions: Option<(Index, Index)>,
     /// The earliest time for the next attempt.
@@ -54,7 +54,7 @@ pub(super) struct Purge {
 
 impl Purge {
     /// `deletion` is the last deletion in the log that was applied before this process started, if data may precede it.
-    pub(super) fn new(deletion: Option<Index>) -> Self {
+    pub(in crate::replica) fn new(deletion: Option<Index>) -> Self {
         Self {
             deletions: deletion.map(|index| (index, index)),
             ..Self::default()
@@ -62,12 +62,12 @@ impl Purge {
     }
 
     /// When the next attempt is due, if there is anything to purge.
-    pub(super) fn due_at(&self) -> Option<u64> {
+    pub(in crate::replica) fn due_at(&self) -> Option<u64> {
         self.deletions.map(|_| self.due_at)
     }
 
     /// Records an applied deletion.
-    pub(super) fn note(&mut self, now: u64, deletion: Index) {
+    pub(in crate::replica) fn note(&mut self, now: u64, deletion: Index) {
         let first = self.deletions.map_or(deletion, |(first, _)| first);
         if self.deletions.is_none() {
             self.due_at = self.due_at.max(now.saturating_add(INITIAL_DELAY_MS));
@@ -77,13 +77,13 @@ impl Purge {
 
     /// Whether to erase the log's prefix, given that the log could begin at entry `can` and will begin at entry `will`
     /// in any case. After a crash, only the deletion entry shows that there is something to erase.
-    pub(super) fn wants(&self, can: Index, will: Index) -> bool {
+    pub(in crate::replica) fn wants(&self, can: Index, will: Index) -> bool {
         let first = self.deletions.map(|(first, _)| first);
         first.is_some_and(|first| self.is_requested && first <= can || first < will)
     }
 
     /// Whether the backup was unavailable for so long that the purge proceeds without it.
-    pub(super) fn ignores_backup(&self) -> bool {
+    pub(in crate::replica) fn ignores_backup(&self) -> bool {
         self.backup == BackupWait::TimedOut
     }
 
@@ -117,12 +117,12 @@ impl Purge {
     }
 
     /// Records that the request was sent to the log writer.
-    pub(super) fn begun(&mut self) {
+    pub(in crate::replica) fn begun(&mut self) {
         self.is_requested = false;
     }
 
     /// Records that everything before `first` is erased.
-    pub(super) fn erased(&mut self, now: u64, first: Index) {
+    pub(in crate::replica) fn erased(&mut self, now: u64, first: Index) {
         let left = self.deletions.filter(|(_, last)| *last > first);
         // The deletions between the first and the last are not tracked individually.
         self.deletions = left.map(|(_, last)| (last, last));
@@ -135,7 +135,7 @@ impl Purge {
 
 impl Replica {
     /// Requests a checkpoint if a purge is pending. The log is [purged](Self::purge) after it.
-    pub(super) fn advance_purge(&mut self, now: u64) {
+    pub(in crate::replica) fn advance_purge(&mut self, now: u64) {
         let Some((_, last)) = self.pending_purge.deletions else {
             return;
         };
