@@ -158,21 +158,11 @@ async fn exercise(
             recover(load).await.map_err(failed)?;
         }
     }
-    for client in load.clients() {
-        let missing = || {
-            load.history
-                .with(|operations| missing_progress(client, operations))
-        };
-        let progress =
-            eventually("progress", async || Ok(missing().is_empty().then_some(()))).await;
-        progress.map_err(|error| {
-            format!(
-                "{error} of {}: too few {}",
-                client.name,
-                missing().join(", ")
-            )
-        })?;
-    }
+    load.wait_for_clients(|client, operations| {
+        let missing = missing_progress(client, operations);
+        (!missing.is_empty()).then(|| missing.join(", "))
+    })
+    .await?;
     load.stop().await
 }
 

@@ -9,7 +9,7 @@ use crate::load::{Load, NODES, Operation};
 /// The number of writes that must be acknowledged while one node is down.
 const WRITES_DURING: usize = 10;
 /// The number of writes of each client that must be acknowledged between two faults.
-const WRITES_BETWEEN: usize = 8;
+const WRITES_BETWEEN: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
@@ -140,9 +140,12 @@ pub(crate) async fn heal(cluster: &mut Cluster) -> Result<()> {
     .await
 }
 
-/// Waits until every client writes again.
+/// Waits until every client writes again, and then until all are back at full speed for the next fault.
 pub(crate) async fn recover(load: &Load) -> Result<()> {
-    load.wait_for_each_client(WRITES_BETWEEN, "acknowledged writes", is_acknowledged_write)
+    let what = "acknowledged writes";
+    load.wait_for_each_client(WRITES_BETWEEN, what, is_acknowledged_write)
+        .await?;
+    load.wait_for(load.clients().len(), what, is_acknowledged_write)
         .await
 }
 

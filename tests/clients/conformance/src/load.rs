@@ -1,6 +1,6 @@
 //! The callers, which send random calls to the adapters and record the reports in one history.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -20,6 +20,8 @@ use crate::workload::{Call, Workload};
 pub(crate) const NODES: usize = 3;
 /// The longest pause between two calls of a task, per caller. It leaves processor time for the nodes.
 const MAX_PAUSE_MS: u64 = 3;
+/// The number of pauses between two calls of a client that is ahead of the others.
+const PAUSES_AHEAD: usize = 50;
 
 /// The result of each read of a call: numbers, separated by spaces.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +46,8 @@ pub(crate) struct Load {
     is_stopping: Cell<bool>,
     /// The number of callers that have not stopped.
     callers: Cell<usize>,
+    /// The clients that leave the write lock to those that the run waits for.
+    ahead: RefCell<Vec<Client>>,
 }
 
 impl Load {
@@ -56,6 +60,7 @@ impl Load {
             begun: Instant::now(),
             is_stopping: Cell::new(false),
             callers: Cell::new(0),
+            ahead: RefCell::default(),
         });
         let mut tasks = JoinSet::new();
         for adapter in &load.adapters {
@@ -91,10 +96,13 @@ impl Load {
                 protocol::Outcome::Unknown | protocol::Outcome::Partial => Outcome::Unknown(error),
             };
             self.history.complete(invocation, call, outcome, self.now());
-            sleep(Duration::from_millis(
-                rng.u64(..=MAX_PAUSE_MS * self.callers.get() as u64),
-            ))
-            .await;
+            for _ in 0..PAUSES_AHEAD {
+                let pause = rng.u64(..=MAX_PAUSE_MS * self.callers.get() as u64);
+                sleep(Duration::from_millis(pause)).await;
+                if !self.ahead.borrow().contains(&adapter.client) {
+                    break;
+                }
+            }
         }
         self.callers.set(self.callers.get() - 1);
         Ok(())
@@ -131,15 +139,36 @@ impl Load {
         counts: impl Fn(&Operation) -> bool,
     ) -> Result<()> {
         let since = self.history.len();
+        self.wait_for_clients(|client, all| {
+            let calls = all.iter().skip(since);
+            let found = calls.filter(|one| one.request.client == client && counts(one));
+            (found.count() < count).then(|| what.to_owned())
+        })
+        .await
+    }
+
+    /// Waits until no client `lacks` anything in the history. Meanwhile those that are done slow down, because the slowest
+    /// client would otherwise queue behind all others for each write.
+    pub(crate) async fn wait_for_clients(
+        &self,
+        lacks: impl Fn(Client, &[Operation]) -> Option<String>,
+    ) -> Result<()> {
+        let lacks = |client| self.history.with(|all| lacks(client, all));
         for client in self.clients() {
-            let counts = |one: &&Operation| one.request.client == client && counts(one);
-            let found = |all: &[Operation]| all.iter().skip(since).filter(counts).count();
-            let what = format!("{what} of {}", client.name);
-            eventually(&what, async || {
-                Ok((self.history.with(found) >= count).then_some(()))
-            })
-            .await?;
+            let done = eventually(&client.name, async || {
+                let mut ahead = self.ahead.borrow_mut();
+                for other in self.clients() {
+                    if !ahead.contains(&other) && lacks(other).is_none() {
+                        ahead.push(other);
+                    }
+                }
+                Ok(ahead.contains(&client).then_some(()))
+            });
+            done.await.map_err(|error| {
+                format!("{error}: too few {}", lacks(client).unwrap_or_default())
+            })?;
         }
+        self.ahead.take();
         Ok(())
     }
 
