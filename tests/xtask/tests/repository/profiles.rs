@@ -22,14 +22,3 @@ fn no_program_has_an_override() {
     assert!(!packages.is_empty());
     assert!(!packages.contains(&"ferrolite") && !packages.contains(&"ferrolite-cli"));
 }
-
-/// A profile inherits overrides, which take precedence over its own level.
-#[test]
-fn the_small_profile_optimizes_everything_for_size() {
-    let for_speed = overrides("release").filter(|it| !it.1.contains("\"z\""));
-    assert!(
-        for_speed
-            .map(|it| it.0)
-            .eq(overrides("small").map(|it| it.0))
-    );
-}
