@@ -8,6 +8,7 @@ mod dumps;
 mod files;
 mod follower_reads;
 mod handover;
+mod lost_responses;
 mod outcomes;
 mod page;
 mod parameters;
