@@ -86,7 +86,6 @@ CREATE TABLE b(p INT UNIQUE ON CONFLICT REPLACE DEFAULT 3 REFERENCES parent ON D
 CREATE TABLE c(b INT REFERENCES b(p));
 DELETE FROM parent WHERE id = 1; DELETE FROM parent WHERE id = 2; SELECT * FROM parent; SELECT * FROM a; SELECT * FROM b;
 -- @ an outer clause overrides OR IGNORE in an upsert of a trigger
--- accepts when temporary: the engine has only the rewritten text of a temporary trigger
 CREATE TABLE a(x); CREATE TABLE b(id INTEGER PRIMARY KEY, k UNIQUE, n); INSERT INTO b VALUES (1, 1, 0);
 CREATE TRIGGER g AFTER INSERT ON a BEGIN INSERT OR IGNORE INTO b VALUES (1, NEW.x, 0) ON CONFLICT (k) DO UPDATE SET n = n + 1; END;
 INSERT INTO a VALUES (2); INSERT OR ABORT INTO a VALUES (3); INSERT OR FAIL INTO a VALUES (4); REPLACE INTO a VALUES (1);
@@ -134,3 +133,86 @@ CREATE TABLE b(p INTEGER PRIMARY KEY ON CONFLICT REPLACE REFERENCES parent ON UP
 BEGIN; PRAGMA defer_foreign_keys = ON; INSERT INTO a VALUES (1), (4), (7); INSERT INTO b VALUES (2), (4), (8);
 UPDATE parent SET id = 7 WHERE id = 1; UPDATE parent SET id = 8 WHERE id = 2; UPDATE parent SET id = 5 WHERE id = 4;
 SELECT * FROM parent; SELECT * FROM a; SELECT * FROM b; ROLLBACK;
+-- @ an old orphan does not offset a new one with the same key
+PRAGMA foreign_keys = OFF; CREATE TABLE parent(id INTEGER PRIMARY KEY); CREATE TABLE child(id INTEGER PRIMARY KEY, p INT REFERENCES parent);
+INSERT INTO child VALUES (1, 77); PRAGMA foreign_keys = ON;
+REPLACE INTO child VALUES (1, NULL), (2, 77); SELECT * FROM child;
+REPLACE INTO child VALUES (1, NULL), (2, 77) RETURNING id; SELECT * FROM child;
+REPLACE INTO child VALUES (3, 78), (3, NULL); SELECT * FROM child;
+-- @ an action does not ignore a generated NOT NULL column
+PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY); INSERT INTO parent VALUES (1);
+CREATE TABLE child(p INT REFERENCES parent ON DELETE SET NULL, g INT AS (p + 1) NOT NULL ON CONFLICT IGNORE); INSERT INTO child VALUES (1);
+DELETE FROM parent; SELECT * FROM parent, child;
+-- @ an action overrides the conflict clauses of the triggers that it fires
+PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY); INSERT INTO parent VALUES (1), (2), (3), (4);
+CREATE TABLE child(p INT REFERENCES parent ON DELETE SET NULL ON UPDATE CASCADE, n INT, stamp INT); INSERT INTO child VALUES (1, 1, 0), (2, 1, 0), (3, NULL, 0), (4, 5, 0);
+CREATE TABLE dirty(n INT UNIQUE NOT NULL CHECK (n < 5), source INT);
+CREATE TRIGGER g AFTER UPDATE OF p ON child BEGIN INSERT OR IGNORE INTO dirty VALUES (NEW.n, OLD.p); UPDATE child SET stamp = stamp + 1, p = p WHERE n = NEW.n; END;
+DELETE FROM parent WHERE id = 1;
+DELETE FROM parent WHERE id = 2;
+UPDATE parent SET id = 9 WHERE id = 3;
+DELETE FROM parent WHERE id = 4;
+UPDATE child SET p = NULL; SELECT * FROM parent; SELECT * FROM child; SELECT * FROM dirty;
+-- @ an action overrides the conflict clauses of the tables that its triggers write
+PRAGMA foreign_keys = ON; CREATE TABLE parent(id INTEGER PRIMARY KEY); INSERT INTO parent VALUES (1), (2), (3);
+CREATE TABLE child(p INT REFERENCES parent ON DELETE SET NULL); INSERT INTO child VALUES (1), (2);
+CREATE TABLE owned(p INT REFERENCES parent ON DELETE CASCADE); INSERT INTO owned VALUES (3);
+CREATE TABLE latest(id INTEGER PRIMARY KEY ON CONFLICT REPLACE, source INT);
+CREATE TRIGGER g BEFORE UPDATE ON child BEGIN INSERT INTO latest VALUES (1, OLD.p); END;
+CREATE TRIGGER h AFTER DELETE ON owned BEGIN INSERT INTO latest VALUES (1, OLD.p); END;
+DELETE FROM parent WHERE id = 1;
+DELETE FROM parent WHERE id = 2; SELECT * FROM latest;
+DELETE FROM parent WHERE id = 3; SELECT * FROM latest;
+DROP TABLE parent; SELECT * FROM latest;
+-- @ an outer clause overrides OR IGNORE in a temporary trigger on a permanent table
+CREATE TABLE a(x INT); CREATE TABLE b(k INT UNIQUE, u INT UNIQUE, n INT); INSERT INTO b VALUES (1, 1, 0);
+CREATE TEMP TRIGGER g AFTER INSERT ON a BEGIN INSERT OR IGNORE INTO b VALUES (NEW.x, 1, 0) ON CONFLICT (k) DO UPDATE SET n = n + 1; END;
+INSERT OR ABORT INTO a VALUES (2);
+INSERT INTO a VALUES (3); SELECT * FROM a;
+-- @ children of an immediate key keep their type
+PRAGMA foreign_keys = ON; CREATE TABLE parent(code INT PRIMARY KEY, n INT); INSERT INTO parent VALUES (3, 0), (4, 0), (5, 0);
+CREATE TABLE child(p UNIQUE REFERENCES parent); INSERT INTO child VALUES ('4');
+UPDATE OR IGNORE parent SET code = 5 WHERE code = 4; SELECT p, typeof(p) FROM child;
+DELETE FROM parent WHERE code = 4;
+UPDATE OR FAIL parent SET code = code + 10 WHERE code IN (3, 4); SELECT * FROM parent ORDER BY code;
+INSERT INTO parent VALUES (4, 1) ON CONFLICT DO UPDATE SET code = 6;
+CREATE TRIGGER g AFTER DELETE ON parent BEGIN INSERT INTO parent VALUES (OLD.code, 1); END;
+DELETE FROM parent WHERE n = 0; SELECT p, typeof(p) FROM child;
+DELETE FROM parent WHERE code = 4 RETURNING n; SELECT p, typeof(p) FROM child; SELECT * FROM parent ORDER BY code;
+-- @ DO UPDATE without a target prefers a rowid that declares REPLACE
+CREATE TABLE t(id INTEGER PRIMARY KEY ON CONFLICT REPLACE, code TEXT UNIQUE, n INT NOT NULL ON CONFLICT IGNORE); INSERT INTO t VALUES (1, 'a', 0), (2, 'b', 0);
+INSERT INTO t VALUES (1, 'b', 0), (3, 'c', NULL), (4, 'b', 0) ON CONFLICT DO UPDATE SET n = n + excluded.id; SELECT * FROM t;
+CREATE TABLE log(id INT UNIQUE); CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT OR IGNORE INTO log VALUES (1); END;
+INSERT INTO t VALUES (2, 'a', 0), (5, 'e', 0), (6, 'f', 0) ON CONFLICT DO UPDATE SET n = n + 10; SELECT * FROM t;
+-- @ the INTEGER key of a table WITHOUT ROWID is checked first
+CREATE TABLE t(id INTEGER PRIMARY KEY, code TEXT UNIQUE, n INT) WITHOUT ROWID; INSERT INTO t VALUES (1, 'a', 0), (2, 'b', 0);
+INSERT INTO t VALUES (1, 'b', 0) ON CONFLICT DO UPDATE SET n = 1; SELECT * FROM t;
+-- @ a partial index on a child key is a conflict target
+-- differs when temporary: the index of a temporary table is stored on +up
+PRAGMA foreign_keys = ON; CREATE TABLE t(code INT UNIQUE, up INT REFERENCES t(code), n INT); INSERT INTO t VALUES (1, 1, 0), (7, 7, 0);
+CREATE UNIQUE INDEX high ON t(up) WHERE up > 5;
+INSERT INTO t VALUES (8, 7, 0) ON CONFLICT (up) WHERE up > 5 DO UPDATE SET code = 7, n = 1; SELECT * FROM t;
+-- @ a partial index is preferred to an older constraint as a conflict target
+-- accepts when temporary: the index of a temporary table is stored on +up
+PRAGMA foreign_keys = ON; CREATE TABLE t(code INT UNIQUE, up INT UNIQUE REFERENCES t(code)); INSERT INTO t VALUES (1, 1);
+CREATE UNIQUE INDEX high ON t(up) WHERE up > 5;
+INSERT INTO t VALUES (2, 1) ON CONFLICT (up) WHERE up > 5 DO UPDATE SET code = 1;
+-- @ generated columns of NEW see the converted values of a STRICT table
+CREATE TABLE log(x TEXT); CREATE TABLE t(g TEXT AS (lower(r)), r REAL, i INT, a ANY, h TEXT AS (typeof(i) || typeof(a))) STRICT;
+CREATE TRIGGER g BEFORE INSERT ON t BEGIN INSERT INTO log VALUES (NEW.g || NEW.h); END;
+CREATE TRIGGER h BEFORE UPDATE ON t BEGIN INSERT INTO log VALUES (NEW.g || NEW.h); END;
+INSERT INTO t VALUES (4, '1', '1'); UPDATE t SET r = 5, i = '3', a = '2'; SELECT * FROM log;
+-- @ a conflict of the rowid precedes a type error
+CREATE TABLE t(id INTEGER PRIMARY KEY, r REAL) STRICT; INSERT INTO t VALUES (1, 1);
+INSERT OR FAIL INTO t VALUES (2, 2), (1, 'a');
+INSERT OR IGNORE INTO t VALUES (1, 'a'), (3, '3');
+INSERT OR IGNORE INTO t VALUES (4, 4), (5, 'a'); SELECT * FROM t;
+BEGIN; DELETE FROM t WHERE id = 2; INSERT OR ROLLBACK INTO t VALUES (1, 'a'); SELECT * FROM t;
+-- @ the columns of a view have their affinity in RETURNING
+CREATE TABLE t(a INTEGER, b TEXT); INSERT INTO t VALUES (3, '3'); CREATE VIEW v AS SELECT a, b FROM t;
+CREATE TRIGGER g INSTEAD OF INSERT ON v BEGIN SELECT 1; END; CREATE TRIGGER h INSTEAD OF DELETE ON v BEGIN SELECT 1; END;
+INSERT INTO v VALUES (3, 3) RETURNING (SELECT count(*) FROM t WHERE t.b = v.a) AS n, a = '3' AS x, b = '3' AS y, typeof(b) AS z;
+DELETE FROM v RETURNING a = '3' AS x, b = 3 AS y;
+-- @ DELETE visits all rows of a parent in rowid order
+PRAGMA foreign_keys = ON; CREATE TABLE tree(up NUMERIC REFERENCES tree ON DELETE RESTRICT, code INT PRIMARY KEY); INSERT INTO tree VALUES (NULL, 5), (5, 1);
+DELETE FROM tree; SELECT * FROM tree ORDER BY code;

@@ -120,7 +120,7 @@ def error_kind(message: str) -> str:
 
 def is_rejection(error: str | None) -> bool:
     """Whether an error is about the statement, and not about the data."""
-    return error is not None and not re.match(r"(\w+ ){1,2}constraint failed|cannot store|datatype mismatch|raised", error)
+    return error is not None and ("is not supported" in error or not re.match(r"(\w+ ){1,2}constraint failed|cannot store|datatype mismatch|raised", error))
 
 
 def other_rows(wanted: Rows | None, given: Rows | None) -> str:
@@ -183,6 +183,19 @@ def replayed(history: list[Statement], is_older: bool = False) -> Sqlite:
     return database
 
 
+def older_copy(database: Sqlite) -> Sqlite:
+    """The older SQLite with the rows and settings of `database`. Its own run of the earlier statements may have led to other rows."""
+    older = Sqlite(is_older=True)
+    if image := database.connection.serialize("main"):
+        older.connection.deserialize(image)
+    if database.connection.in_transaction:
+        older.execute("BEGIN")
+    for pragma in ("recursive_triggers", "defer_foreign_keys"):
+        [(value,)] = database.execute(f"PRAGMA {pragma}")
+        older.execute(f"PRAGMA {pragma} = {value}")
+    return older
+
+
 def has_tables(database: Sqlite, statement: Statement) -> bool:
     """Whether the database has the tables that the engine had after a statement."""
     return all(database.read(query) == rows for query, rows in statement["outcome"].tables.items())
@@ -196,9 +209,9 @@ def skips_rowids(wanted: Outcome, given: Outcome) -> bool:
 
 
 def excuse(history: list[Statement], statement: Statement) -> str | None:
-    older = replayed(history, is_older=True)
-    if all(has_tables(older, last) for last in history[-1:]) and not difference(older, statement):
-        return EXCUSES[0]
+    for older in (replayed(history, is_older=True), older_copy(replayed(history))):
+        if all(has_tables(older, last) for last in history[-1:]) and not difference(older, statement):
+            return EXCUSES[0]
     reordered = replayed(history)
     for sql in REVERSE_TABLES:
         reordered.execute(sql)

@@ -46,6 +46,7 @@ mod temporary_views;
 mod trigger_bodies;
 mod virtual_tables;
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ferrolite_sql_bytecode::programs::Handle;
@@ -144,10 +145,14 @@ pub fn without_tree_keys<T>(
 }
 
 /// Adjusts the program of a client's statement that has just been compiled.
-pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo) -> Result<S> {
+pub fn finish<S: Handle>(
+    client: &Arc<SessionContext>,
+    statement: S,
+    info: &StatementInfo,
+) -> Result<S> {
     // The edits must see the schema for which the program was compiled.
     let respelled = info.corrections.respells_schema;
-    let _respelled = respelled.then(|| Respelled::new(client)).transpose()?;
+    let _respelled = respelled.then(|| Respelled::new(&**client)).transpose()?;
     ferrolite_sql_corrections::workarounds::generated_columns::not_null::check_enforced(
         statement.get(),
     )?;
@@ -173,18 +178,24 @@ pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &Statement
 }
 
 /// Prepares a write of the session itself. Its text bypasses the rules, but its program is edited like a client's.
-pub fn prepare_own_write(client: &SessionContext, sql: &str) -> Result<limbo_core::Statement> {
-    let _respelled = Respelled::new(client)?;
-    let info = StatementInfo {
+pub fn prepare_own_write(client: &Arc<SessionContext>, sql: &str) -> Result<limbo_core::Statement> {
+    let _respelled = Respelled::new(&**client)?;
+    let mut info = StatementInfo {
         has_virtual_tables: true,
         ..StatementInfo::default()
     };
+    info.corrections.edits.aborts_in_actions = true;
     finish(client, client.connection.prepare(sql)?, &info)
 }
 
 /// Runs the rules on programs, and adds the function guards and the choice of rowids.
-fn adjust<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo) -> Result<S> {
-    let statement = programs::adjust(statement, info, client.trace.get())?;
+fn adjust<S: Handle>(
+    client: &Arc<SessionContext>,
+    statement: S,
+    info: &StatementInfo,
+) -> Result<S> {
+    // Some rules consult the session. No text that they compile is the client's.
+    let statement = client.enter(0, || programs::adjust(statement, info, client.trace.get()))?;
     let statement = ferrolite_sql_functions::add_checks(statement)?;
     match client.reserves_rowids.load(Ordering::Relaxed) {
         true => reserved_rowids::add(statement),

@@ -28,7 +28,7 @@ use super::{SessionContext, StatementInfo, rewrites, stages};
 const MAX_PROGRAMS: usize = 32;
 
 /// Returns `None` if the text is not a query. The caller must [nest](ferrolite_sql_runtime::transaction::Nested) the statement.
-pub(crate) fn prepare(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
+pub(crate) fn prepare(session: &Arc<SessionContext>, sql: &str) -> Result<Option<Statement>> {
     let connection = &session.connection;
     let settings = PrepareContext::from_connection(connection);
     let known = context::with_queries(|programs| {
@@ -49,7 +49,7 @@ pub(crate) fn prepare(session: &SessionContext, sql: &str) -> Result<Option<Stat
     )
 }
 
-fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
+fn compile(session: &Arc<SessionContext>, sql: &str) -> Result<Option<Statement>> {
     let trace = session.trace.get();
     let (Some(Cmd::Stmt(mut stmt @ Stmt::Select(_))), _) = stages::parse(sql, None)? else {
         return Ok(None);

@@ -22,7 +22,7 @@ use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_runtime::virtual_tables::{self, stand_in};
 use ferrolite_sql_schema::foreign_keys::{defer_pragma, parent_affinity};
-use ferrolite_sql_schema::{constant_defaults, table_syntax};
+use ferrolite_sql_schema::{constant_defaults, table_syntax, without_rowid};
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::triggers;
 use ferrolite_sql_syntax::ast::visit::{self, Result};
@@ -30,7 +30,8 @@ use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, SqliteDialect};
 use turso_parser::ast::{
-    ColumnConstraint, CreateTableBody, Expr, Name, QualifiedName, Stmt, TableConstraint,
+    ColumnConstraint, CreateTableBody, Expr, Name, QualifiedName, ResolveType, Stmt,
+    TableConstraint,
 };
 
 use super::changed_objects::Affected;
@@ -234,7 +235,7 @@ fn exchange(
         }
         for table in misordered {
             let mut sorted: Vec<_> = schema.get_indices(MAIN, &table).cloned().collect();
-            sorted.sort_by_key(|index| is_of_constraint(index));
+            sorted.sort_by_key(|index| rank(schema, index));
             for (kept, index) in schema.indices_of_table_mut(MAIN, &table).zip(sorted) {
                 *kept = index;
             }
@@ -243,26 +244,41 @@ fn exchange(
     Ok(true)
 }
 
-/// Returns the tables whose constraints would be checked before a unique index. SQLite checks the newest key first, and
-/// so does the engine until it loads the schema again. The order decides which conflict a statement meets.
+/// Returns the tables whose keys would be checked in another order than in SQLite. The order decides which conflict a
+/// statement meets.
 fn misordered_tables(schema: &Schema) -> BTreeSet<String> {
-    let created = schema
-        .indexes(MAIN)
-        .filter(|it| it.unique && !is_of_constraint(it));
     let is_late = |index: &&Arc<Index>| {
-        let mut earlier = schema
-            .get_indices(MAIN, &index.table_name)
-            .take_while(|it| it.name != index.name);
-        earlier.any(|it| is_of_constraint(it))
+        let own = rank(schema, index);
+        let indexes = schema.get_indices(MAIN, &index.table_name);
+        let mut earlier = indexes.take_while(|it| it.name != index.name);
+        own < Rank::Constraint && earlier.any(|it| rank(schema, it) > own)
     };
-    created
-        .filter(is_late)
+    let keys = schema.indexes(MAIN).filter(|it| it.unique);
+    keys.filter(is_late)
         .map(|it| it.table_name.clone())
         .collect()
 }
 
-fn is_of_constraint(index: &Index) -> bool {
-    index.name.starts_with("sqlite_autoindex_")
+/// SQLite checks the newest key first. So does the engine, until it loads the schema again.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Created,
+    /// SQLite adds the index for the INTEGER key of a WITHOUT ROWID table after those of the other constraints.
+    IntegerKey,
+    Constraint,
+}
+
+fn rank(schema: &Schema, index: &Index) -> Rank {
+    let table = || schema.get_btree_table(MAIN, &index.table_name);
+    if !index.name.starts_with("sqlite_autoindex_") {
+        Rank::Created
+    } else if index.on_conflict != Some(ResolveType::Replace)
+        && table().is_some_and(|it| without_rowid::is_integer_key(&it, index))
+    {
+        Rank::IntegerKey
+    } else {
+        Rank::Constraint
+    }
 }
 
 /// Returns the triggers that need rewriting, with the names under which the engine keeps them.

@@ -34,6 +34,7 @@ use turso_parser::ast::{
     SortOrder, Stmt, Update,
 };
 
+use super::composite_key;
 use super::create_table_text::{Edits, Part, TableText, Word};
 
 /// Like [`MARK`], for a key that is a single column declared as INTEGER.
@@ -157,10 +158,20 @@ fn not_the_rowid(column: &Part<'_>, edits: &mut Edits) -> bool {
     false
 }
 
+fn has_integer_key(table: &BTreeTable) -> bool {
+    let name = table.primary_key_constraint_name.as_deref();
+    name.is_some_and(|name| name.ends_with(INTEGER_MARK))
+}
+
+/// Whether the index of a constraint is that of a key which is stored as `INT`.
+pub fn is_integer_key(table: &BTreeTable, index: &Index) -> bool {
+    let is_key = |it: &IndexColumn| composite_key::contains(table, &it.name);
+    has_integer_key(table) && index.columns.iter().all(is_key)
+}
+
 /// Restores the declared type of a key that is stored as `INT`.
 pub fn restore_type(table: &mut BTreeTable) {
-    let name = table.primary_key_constraint_name.as_deref();
-    if !name.is_some_and(|name| name.ends_with(INTEGER_MARK)) {
+    if !has_integer_key(table) {
         return;
     }
     for column in table.columns_mut().iter_mut() {

@@ -24,7 +24,8 @@ use ferrolite_sql_runtime::budget::long_instructions::stoppable;
 use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::guard::Kind;
-use ferrolite_sql_schema::foreign_keys::{defer_pragma, orphan_queries, returning};
+use ferrolite_sql_schema::foreign_keys::orphan_queries::{self, Census, Identity};
+use ferrolite_sql_schema::foreign_keys::{defer_pragma, returning};
 use limbo_core::schema::{BTreeTable, ForeignKey};
 use turso_parser::ast::ResolveType;
 
@@ -71,13 +72,21 @@ impl Session {
         let are_all = self.client.is_on(settings::DEFER_FOREIGN_KEYS);
         let count = |session: &Self| {
             let counted = stoppable(|| {
-                orphan_queries::count(&session.connection, |_, key| are_all || key.deferred)
+                orphan_queries::count(&session.connection, Identity::MissingKey, |_, key| {
+                    are_all || key.deferred
+                })
             });
             counted.map_err(|error| self.explain_write(error))
         };
         let left = count(self)?;
         // A new session sees the committed state.
-        Ok(!left.is_empty() && left.exceeds(&count(&self.database.connect()?)?))
+        Ok(!left.is_empty() && left.exceeds(&count(&self.database.connect()?)?)?)
+    }
+
+    /// Finds the orphans of the [keys of](keys_of) the tables that a statement writes to.
+    pub(super) fn orphans(&self, tables: &[String], commits: bool) -> Result<Census, Error> {
+        orphan_queries::count(&self.connection, Identity::Row, keys_of(tables, commits))
+            .map_err(|error| self.explain_write(error))
     }
 
     /// Retries a statement that has failed with `error` and was rolled back, if the error may be spurious. Otherwise
@@ -133,7 +142,8 @@ impl Session {
     /// Runs a statement with RETURNING to its first row. It [checks](returning) the keys of its `tables` before that.
     fn retry_returning(&self, statement: &mut Statement, tables: &[String]) -> Result<Step, Error> {
         let commits = self.connection.get_auto_commit();
-        let queries = orphan_queries::queries(&self.connection, keys_of(tables, commits));
+        let queries =
+            orphan_queries::queries(&self.connection, Identity::Row, keys_of(tables, commits));
         self.client.recompile_statements();
         let retried = (statement.inner.get_sql().to_owned(), tables.to_vec());
         let start = || self.advance_atomically(statement);
@@ -166,15 +176,11 @@ impl Session {
             tables.extend(keys::written_tables(
                 statement.inner.get_program().prepared(),
             ));
-            let orphans = || {
-                let counted = orphan_queries::count(&self.connection, keys_of(&tables, commits));
-                counted.map_err(|error| self.explain_write(error))
-            };
-            let left = orphans()?;
+            let left = self.orphans(&tables, commits)?;
             if !left.is_empty() {
                 // The orphans may date from a time when keys were not enforced.
                 self.roll_back_to("ferrolite_mend")?;
-                if left.exceeds(&orphans()?) {
+                if left.exceeds(&self.orphans(&tables, commits)?)? {
                     return Err(error);
                 }
                 statement.inner.reset()?;
@@ -244,10 +250,7 @@ impl Session {
 }
 
 /// Selects the keys that have one of the tables as their child or parent. Deferred keys count only if a statement `commits`.
-pub(super) fn keys_of(
-    tables: &[String],
-    commits: bool,
-) -> impl Fn(&BTreeTable, &ForeignKey) -> bool {
+fn keys_of(tables: &[String], commits: bool) -> impl Fn(&BTreeTable, &ForeignKey) -> bool {
     move |child, key| {
         let is_end = |it: &String| {
             it.eq_ignore_ascii_case(&child.name) || it.eq_ignore_ascii_case(&key.parent_table)

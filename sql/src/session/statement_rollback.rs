@@ -15,10 +15,9 @@ use ferrolite_sql_bytecode::{Insn, programs};
 use ferrolite_sql_corrections::virtual_table_writes::flushing;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::transaction;
-use ferrolite_sql_schema::foreign_keys::orphan_queries;
 use turso_parser::ast::ResolveType;
 
-use super::foreign_keys::{keys_of, violation};
+use super::foreign_keys::violation;
 use super::{Session, Statement, Step};
 
 /// Why a statement needs a savepoint.
@@ -94,9 +93,12 @@ impl Session {
                 if self.connection.get_auto_commit() {
                     return done;
                 }
-                let is_type = error.code() & 0xff == code::MISMATCH
-                    || error.code() == code::CONSTRAINT_DATATYPE;
-                may_keep && !is_type && self.stop().is_none()
+                let aborts = error.code() & 0xff == code::MISMATCH
+                    || matches!(
+                        error.code(),
+                        code::CONSTRAINT_DATATYPE | code::CONSTRAINT_FOREIGNKEY
+                    );
+                may_keep && !aborts && self.stop().is_none()
             }
         };
         if !keeps_changes {
@@ -126,16 +128,12 @@ impl Session {
         failed: Result<Step, Error>,
     ) -> Result<Result<Step, Error>, Error> {
         let tables = keys::written_tables(statement.inner.get_program().prepared());
-        let orphans = || {
-            let counted = orphan_queries::count(&self.connection, keys_of(&tables, false));
-            counted.map_err(|error| self.explain_write(error))
-        };
-        let left = orphans()?;
+        let left = self.orphans(&tables, false)?;
         if left.is_empty() {
             return Ok(failed);
         }
         self.roll_back_to("ferrolite_whole")?;
-        if left.exceeds(&orphans()?) {
+        if left.exceeds(&self.orphans(&tables, false)?)? {
             return Ok(Err(violation()));
         }
         // The orphans predate the statement.

@@ -389,7 +389,7 @@ impl Drop for RunningGuard {
 }
 
 /// Compiles a text with the remaining rules. Returns `None` if it is not a query.
-type Compile = fn(&SessionContext, &str) -> Result<Option<Statement>>;
+type Compile = fn(&Arc<SessionContext>, &str) -> Result<Option<Statement>>;
 
 /// Executes `ferrolite_query`. Returns `None` if `name` is another function.
 pub fn execute(

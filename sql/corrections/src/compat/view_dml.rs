@@ -4,10 +4,11 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
-use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
+use ferrolite_sql_syntax::ast::scope::{Scope, affinity, is_rowid};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, refuse};
 use ferrolite_sql_syntax::edits::build;
 use limbo_core::schema::{Schema, Trigger, View};
@@ -192,7 +193,12 @@ impl Target {
             let whole = scope
                 .column(expr)
                 .and_then(|it| self.columns.get(it.column?));
-            map_returning(expr, &scope, table, row)?;
+            map_returning(
+                expr,
+                &scope,
+                (table, row),
+                if whole.is_some() { &[] } else { &self.columns },
+            )?;
             // SQLite converts no column that is only a part of the expression.
             **expr = instead_of_triggers::converted(std::mem::take(expr), event, whole);
         }
@@ -201,7 +207,13 @@ impl Target {
 }
 
 /// Replaces the columns of a view, the only table of `view`, with those of its stand-in table, whose prefix is `row`.
-fn map_returning(expr: &mut Expr, view: &Scope<'_>, table: &str, row: &str) -> Result {
+/// They compare with the affinities of `columns`.
+fn map_returning(
+    expr: &mut Expr,
+    view: &Scope<'_>,
+    (table, row): (&str, &str),
+    columns: &[ViewColumn],
+) -> Result {
     visit::exprs(expr, view, Mode::NAMES, |expr, scope| {
         if let Expr::Id(name) | Expr::Name(name) = expr {
             let name = name.as_str();
@@ -215,7 +227,11 @@ fn map_returning(expr: &mut Expr, view: &Scope<'_>, table: &str, row: &str) -> R
         }
         let found = scope.column(expr).filter(|it| view.has(it.source));
         if let Some(nth) = found.and_then(|it| it.column) {
-            *expr = build::qualified(table, &format!("{row}{nth}"));
+            let value = build::qualified(table, &format!("{row}{nth}"));
+            *expr = match columns.get(nth).and_then(|it| it.affinity) {
+                Some(own) if own != Affinity::Blob => affinity::with_affinity(value, own),
+                _ => value,
+            };
             return Ok(Descend::No);
         }
         Ok(Descend::Yes)

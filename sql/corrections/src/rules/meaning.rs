@@ -200,7 +200,10 @@ pub(super) const MEANING: &[Rule<Rewrite<'static>>] = &[
         name: "upsert_target",
         kind: Workaround,
         applies: |it| upsert_subquery::may_apply(it.stmt),
-        apply: |it| upsert_target::rewrite(it.stmt, it.target),
+        apply: |it| {
+            let is_command = !matches!(it.owner, Owner::Session { .. });
+            upsert_target::rewrite(it.stmt, it.target, is_command)
+        },
     },
     // Before the next two rules, which change the OR clause and reject what this one leaves unresolved.
     Rule {
@@ -239,7 +242,10 @@ pub(super) const MEANING: &[Rule<Rewrite<'static>>] = &[
         name: "upsert_replace_constraint",
         kind: Workaround,
         applies: |it| upsert_subquery::may_apply(it.stmt),
-        apply: |it| upsert_replace_constraint::rewrite(it.stmt, it.target),
+        apply: |it| {
+            let is_command = !matches!(it.owner, Owner::Session { .. });
+            upsert_replace_constraint::rewrite(it.stmt, it.target, is_command)
+        },
     },
     Rule {
         name: "replace_index_entry",

@@ -18,7 +18,7 @@ use crate::virtual_table_writes as dml;
 use crate::workarounds::changed_table::materialized_once;
 use crate::workarounds::conflicts::{
     action_conflicts, deleted_own_row, do_update_aborts, ignored_upsert, overridden_ignore,
-    resolution_program, rollback_on_conflict, strict_defaults, unresolved_conflicts,
+    resolution_program, rollback_on_conflict, strict_defaults, strict_order, unresolved_conflicts,
 };
 use crate::workarounds::evaluation::{first_use, partial_index_keys, safe_plan};
 use crate::workarounds::expression_indexes::hash_join;
@@ -247,6 +247,12 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.type_checks && it.writes(strict_defaults::applies),
         apply: |it| it.correct(strict_defaults::edit),
+    },
+    Rule {
+        name: "strict_order",
+        kind: Workaround,
+        applies: |it| it.features.type_checks && it.writes(strict_order::applies),
+        apply: |it| it.correct(strict_order::edit),
     },
     Rule {
         name: "case_sensitive_triggers",

@@ -81,7 +81,7 @@ pub(super) const GROUPS: &[Rule<Rewrite<'static>>] = &[
         name: "returning_changed_table",
         kind: Workaround,
         applies: |it| it.features.has_queries && changed_table::returning::may_apply(it.stmt),
-        apply: |it| changed_table::returning::rewrite(it.stmt, it.scope),
+        apply: |it| changed_table::returning::rewrite(it.stmt, it.scope, it.enforces_keys()),
     },
     // After the rules that materialize a subquery.
     Rule {

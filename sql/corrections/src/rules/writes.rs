@@ -34,8 +34,12 @@ pub(super) const WRITES: &[Rule<Rewrite<'static>>] = &[
         name: "update_order",
         kind: Workaround,
         applies: |it| {
-            matches!(it.stmt, Stmt::Update(_))
-                && (matches!(it.owner, Owner::Session { .. }) || it.schema_has.replace_constraints)
+            let is_own = matches!(it.owner, Owner::Session { .. });
+            match it.stmt {
+                Stmt::Update(_) => is_own || it.schema_has.replace_constraints,
+                Stmt::Delete { .. } => is_own,
+                _ => false,
+            }
         },
         apply: |it| {
             let is_command = !matches!(it.owner, Owner::Session { .. });

@@ -11,6 +11,7 @@ pub(crate) mod replaced_parent;
 pub(crate) mod resolution_program;
 pub(crate) mod rollback_on_conflict;
 pub(crate) mod strict_defaults;
+pub(crate) mod strict_order;
 pub(crate) mod unresolved_conflicts;
 pub(crate) mod update_order;
 pub(crate) mod upsert_resolution;

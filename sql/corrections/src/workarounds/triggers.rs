@@ -8,6 +8,7 @@ pub mod carriers;
 pub(crate) mod conflict_clause;
 mod editor;
 pub mod hidden_table_triggers;
+mod in_actions;
 pub(crate) mod interrupted_actions;
 mod new_row;
 pub(crate) mod recursion;
@@ -52,6 +53,8 @@ pub struct Edits {
     pub converts_new_row: bool,
     /// The tables to which a deletion for REPLACE may write back, in lowercase; see [`replace`].
     pub written_back: Vec<String>,
+    /// See [`in_actions`].
+    pub aborts_in_actions: bool,
     /// See [`view_returning`].
     pub(crate) returns_view_rows: bool,
     /// See [`returning_order`].
@@ -100,6 +103,7 @@ impl Edits {
             && (!self.written_back.is_empty()
                 || self.returns_view_rows
                 || self.returns_before_triggers
+                || self.aborts_in_actions && in_actions::is_needed(program)
                 || self.converts_new_row && new_row::is_needed(program)
                 || called.any(
                     |(_, it)| matches!(it, Subprogram::PreparedProgram(it) if self.concern(it)),
@@ -287,6 +291,10 @@ impl Linker<'_> {
             part: None,
             stages: OnceCell::new(),
         };
+        if self.edits.aborts_in_actions {
+            let is_recursive = self.edits.recursion.is_some();
+            in_actions::replace(&mut call, caller, &mut self.carriers, is_recursive)?;
+        }
         if let Some(recursion) = &self.edits.recursion {
             recursion.complete(&mut call, caller, address, &mut self.carriers)?;
         }

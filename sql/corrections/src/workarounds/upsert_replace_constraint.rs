@@ -11,7 +11,7 @@
 //! those of the other keys in a client's statement. If any other clause would be lost, the statement is rejected.
 //!
 //! The engine also checks a rowid with REPLACE last, so a DO UPDATE without a target would update the row of another key.
-//! OR ABORT restores the order.
+//! A client's statement gets a plan for that. In a trigger, OR ABORT restores the order.
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::foreign_keys::parent_affinity;
@@ -20,13 +20,16 @@ use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use ferrolite_sql_syntax::ast::{properties, upserts};
 use limbo_core::schema::{Index, Schema, Trigger};
 use turso_parser::ast::{
-    Expr, InsertBody, ResolveType, SortedColumn, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
+    Expr, InsertBody, Name, ResolveType, SortedColumn, Stmt, TriggerCmd, TriggerEvent, Upsert,
+    UpsertDo,
 };
 
-pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
+/// With `is_command`, the statement belongs to a trigger.
+pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, is_command: bool) -> Result {
     let Stmt::Insert {
         or_conflict: or_conflict @ None,
         tbl_name,
+        columns,
         body: InsertBody::Select(_, Some(upsert)),
         ..
     } = stmt
@@ -35,9 +38,23 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     };
     let table = tbl_name.name.as_str();
     if !targets_replace_constraint(upsert, schema, table) {
-        if postpones_rowid(upsert, schema, table) {
-            *or_conflict = Some(ResolveType::Abort);
+        if !is_command
+            || !postpones_rowid(Some(upsert), schema, table)
+            || !gives_rowid(columns, schema, table)
+        {
+            return Ok(());
         }
+        let mut triggers = schema.get_triggers_for_table(MAIN, table);
+        if has_other_conflict_clauses(schema, table, true)
+            || triggers
+                .any(|it| it.event == TriggerEvent::Insert && !parent_affinity::is_internal(it))
+        {
+            return refuse(format!(
+                "DO UPDATE without a target is not supported in a trigger, because the INTEGER PRIMARY KEY of {table} \
+                 specifies ON CONFLICT REPLACE; remove that clause from the table, or write INSERT OR ABORT"
+            ));
+        }
+        *or_conflict = Some(ResolveType::Abort);
         return Ok(());
     }
     let has_catch_all = upserts::clauses(Some(upsert)).any(|clause| clause.index.is_none());
@@ -51,16 +68,23 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     Ok(())
 }
 
-/// Whether the rowid is checked too late for a DO UPDATE without a target, and OR ABORT has no other effect.
-fn postpones_rowid(upsert: &Upsert, schema: &Schema, table: &str) -> bool {
+/// Whether the rowid is checked too late for a DO UPDATE without a target, unless the statement has an OR clause.
+pub(super) fn postpones_rowid(upsert: Option<&Upsert>, schema: &Schema, table: &str) -> bool {
     let known = schema.get_btree_table(MAIN, table);
-    let mut clauses = upserts::clauses(Some(upsert));
-    let mut triggers = schema.get_triggers_for_table(MAIN, table);
+    let mut clauses = upserts::clauses(upsert);
     known.is_some_and(|it| it.rowid_alias_conflict_clause == Some(ResolveType::Replace))
         && clauses.any(|it| it.index.is_none() && it.do_clause != UpsertDo::Nothing)
         && schema.get_indices(MAIN, table).any(|it| it.unique)
-        && !has_other_conflict_clauses(schema, table, true)
-        && triggers.all(|it| it.event != TriggerEvent::Insert || parent_affinity::is_internal(it))
+}
+
+/// Whether an INSERT with this column list supplies the rowid.
+fn gives_rowid(columns: &[Name], schema: &Schema, table: &str) -> bool {
+    let known = schema.get_btree_table(MAIN, table);
+    let is_key = |name: &Name| {
+        let column = known.as_ref().and_then(|it| it.get_column(name.as_str()));
+        column.is_none_or(|(_, it)| it.is_rowid_alias())
+    };
+    columns.is_empty() || columns.iter().any(is_key)
 }
 
 fn targets_replace_constraint(upsert: &Upsert, schema: &Schema, table: &str) -> bool {

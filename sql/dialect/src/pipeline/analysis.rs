@@ -49,6 +49,15 @@ pub(crate) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         },
     },
     Rule {
+        name: "triggers_in_actions",
+        kind: ForeignKeys,
+        applies: |it| it.schema_has.triggers && it.schema_has.actions,
+        apply: |it| {
+            it.info.corrections.edits.aborts_in_actions = triggers::may_fire(it.stmt, it.schemas);
+            Ok(())
+        },
+    },
+    Rule {
         name: "returning_before_triggers",
         kind: Workaround,
         applies: |it| it.schema_has.triggers,

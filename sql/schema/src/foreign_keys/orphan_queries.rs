@@ -1,12 +1,11 @@
 //! Queries for child rows that have no parent.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary::database_of;
-use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
 use limbo_core::{Connection, Statement, Value};
@@ -15,25 +14,64 @@ use super::all_keys;
 use super::mismatch::{self, leads_to_key};
 use crate::temporary_tables::temporary_tables;
 
-/// The number of counters in a [`Census`], which bounds its memory.
-const COUNTERS: u64 = 1 << 18;
+/// The most memory that the entries of a [`Census`] take.
+const MAX_BYTES: usize = 32 << 20;
 
-/// The numbers of orphans, by a hash of the parent key that they lack.
+/// What makes two orphans the same.
+#[derive(Debug, Clone, Copy)]
+pub enum Identity {
+    /// The row, its foreign key and its values. This holds for the duration of a statement.
+    Row,
+    /// Only the missing parent key, because a transaction may move the rows to another table.
+    MissingKey,
+}
+
+/// The number of orphans of each [`Identity`].
 ///
 /// A total would not show a new orphan if the same statement has removed one that dates from a time when keys were not
 /// enforced.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct Census(BTreeMap<u64, u64>);
+pub struct Census {
+    counts: BTreeMap<Vec<Value>, u64>,
+    bytes: usize,
+}
 
 impl Census {
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.counts.is_empty()
     }
 
-    /// Whether there is an orphan that did not exist before.
-    pub fn exceeds(&self, before: &Self) -> bool {
-        let mut counts = self.0.iter();
-        counts.any(|(key, count)| before.0.get(key).is_none_or(|old| count > old))
+    /// Whether it may have omitted orphans. It then has more entries than any complete one could match.
+    fn is_full(&self) -> bool {
+        self.bytes > MAX_BYTES
+    }
+
+    fn add(&mut self, orphan: Vec<Value>) {
+        if let Some(count) = self.counts.get_mut(&orphan) {
+            *count += 1;
+        } else if !self.is_full() {
+            let payload = orphan.iter().map(|value| match value {
+                Value::Text(text) => text.as_str().len(),
+                Value::Blob(bytes) => bytes.len(),
+                _ => 0,
+            });
+            self.bytes += size_of::<(Vec<Value>, u64)>() + size_of_val(&*orphan);
+            self.bytes += payload.sum::<usize>();
+            self.counts.insert(orphan, 1);
+        }
+    }
+
+    /// Whether there is an orphan that did not exist before. Fails if that cannot be determined.
+    pub fn exceeds(&self, before: &Self) -> Result<bool> {
+        let is_new = |(orphan, count)| before.counts.get(orphan).is_none_or(|old| count > old);
+        let exceeds = self.is_full() || self.counts.iter().any(is_new);
+        if exceeds && before.is_full() {
+            return refuse(
+                "foreign keys cannot be checked, because the tables already have too many rows without a parent; \
+                 delete or repair those that PRAGMA foreign_key_check lists",
+            );
+        }
+        Ok(exceeds)
     }
 }
 
@@ -41,9 +79,10 @@ impl Census {
 /// ignored.
 pub fn count(
     connection: &Arc<Connection>,
+    identity: Identity,
     is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
 ) -> Result<Census> {
-    count_rows(&queries(connection, is_asked)?, |sql| {
+    count_rows(&queries(connection, identity, is_asked)?, |sql| {
         connection.prepare(sql)
     })
 }
@@ -51,35 +90,49 @@ pub fn count(
 /// Returns the queries for the orphans that [`count`] counts.
 pub fn queries(
     connection: &Arc<Connection>,
+    identity: Identity,
     is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
 ) -> Result<Vec<String>> {
     let schema = connection.current_schema();
     let mut queries: Vec<String> = all_keys(&schema)
         .filter(|(child, key)| is_asked(child, key))
-        .filter_map(|(child, key)| query_of(&schema, child, key, &missing_key(key)).ok())
+        .filter_map(|(child, key)| {
+            query_of(&schema, child, key, &identity.columns("main", child, key)).ok()
+        })
         .collect();
     let temporary = temporary_tables(connection)?;
     for child in &temporary {
         let keys = child.foreign_keys.iter().filter(|key| is_asked(child, key));
-        queries.extend(
-            keys.filter_map(|key| temporary_query(&temporary, child, key, &missing_key(key)).ok()),
-        );
+        queries.extend(keys.filter_map(|key| {
+            temporary_query(
+                &temporary,
+                child,
+                key,
+                &identity.columns("temp", child, key),
+            )
+            .ok()
+        }));
     }
     Ok(queries)
 }
 
-/// Returns the result columns that identify the parent key of a child.
-fn missing_key(key: &ForeignKey) -> String {
-    let parent = literal::text(&key.parent_table.to_ascii_lowercase());
-    let columns = key
-        .child_columns
-        .iter()
-        .map(|it| format!("child.{}", literal::identifier(it)));
-    [parent]
-        .into_iter()
-        .chain(columns)
-        .collect::<Vec<_>>()
-        .join(", ")
+impl Identity {
+    /// Returns the result columns that identify an orphan.
+    fn columns(self, database: &str, child: &BTreeTable, key: &ForeignKey) -> String {
+        let name = |name: &str| literal::text(&format!("{database}.{}", name.to_ascii_lowercase()));
+        let mut columns = vec![match self {
+            Self::Row => format!(
+                "{}, {}, {}",
+                name(&child.name),
+                key.decl_order,
+                rowid(child)
+            ),
+            Self::MissingKey => name(&key.parent_table),
+        }];
+        let values = key.child_columns.iter();
+        columns.extend(values.map(|it| format!("child.{}", literal::identifier(it))));
+        columns.join(", ")
+    }
 }
 
 /// Counts the rows of all queries.
@@ -90,14 +143,7 @@ pub(super) fn count_rows(
     let mut census = Census::default();
     for orphans in queries {
         prepare(orphans)?.run_with_row_callback(|row| {
-            let mut hasher = DefaultHasher::new();
-            for value in row.get_values() {
-                match value {
-                    Value::Blob(bytes) => bytes.hash(&mut hasher),
-                    other => other.to_string().hash(&mut hasher),
-                }
-            }
-            *census.0.entry(hasher.finish() % COUNTERS).or_default() += 1;
+            census.add(row.get_values().cloned().collect());
             Ok(())
         })?;
     }

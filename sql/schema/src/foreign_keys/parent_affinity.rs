@@ -11,10 +11,9 @@
 //!
 //! [Actions](actions) are edited to find them. For a key without an action, the engine misses them only through an
 //! index, or where the parent is TEXT. An internal trigger, which exists only in the engine's in-memory schema, then
-//! rewrites their keys to the parent's value just before the change, so that the engine reports the violation. Rows that
-//! REPLACE deletes fire no triggers, so for them the trigger fires for the new row, and is installed only for such
-//! statements. A generated key cannot be written, so a child that the engine would miss fails the statement. The
-//! children of a deferred key outlast the statement, so they are not rewritten, but recorded and [counted](missed_children).
+//! [counts](missed_children) them just before the change. Rows that REPLACE deletes fire no triggers, so for them the
+//! trigger fires for the new row, and is installed only for such statements. Under RESTRICT, and for a generated key,
+//! such a child fails the statement at once.
 
 pub mod actions;
 pub mod missed_children;
@@ -152,7 +151,7 @@ pub fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
         let update = trigger_text::update_of_parent(&key.resolved);
         let changed = trigger_text::parent_changes(&key.resolved);
         let old = |column: &str| format!("OLD.{column}");
-        if key.is_rewritten(schema, key.resolved.fk.on_delete) {
+        if key.needs_trigger(schema, key.resolved.fk.on_delete) {
             triggers.push(key.trigger(
                 schema,
                 key.resolved.fk.on_delete,
@@ -162,7 +161,7 @@ pub fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
                 old,
             )?);
         }
-        if key.is_rewritten(schema, key.resolved.fk.on_update) {
+        if key.needs_trigger(schema, key.resolved.fk.on_update) {
             triggers.push(key.trigger(
                 schema,
                 key.resolved.fk.on_update,
@@ -193,8 +192,8 @@ pub fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> {
         triggers.extend(quoted_names::triggers_of_replaced(
             schema, table, event, &unique,
         )?);
-        for key in
-            keys(schema, Some(table)).filter(|it| it.is_rewritten(schema, it.resolved.fk.on_delete))
+        for key in keys(schema, Some(table))
+            .filter(|it| it.needs_trigger(schema, it.resolved.fk.on_delete))
         {
             // Without RESTRICT, the children of a row whose key returns with the new row do not matter.
             let is_lost = match key.resolved.fk.on_delete {
@@ -254,8 +253,8 @@ impl Key {
         })
     }
 
-    /// Whether the keys of children must be rewritten before an event that has this action.
-    fn is_rewritten(&self, schema: &Schema, action: RefAct) -> bool {
+    /// Whether the engine would overlook children in an event that has this action.
+    fn needs_trigger(&self, schema: &Schema, action: RefAct) -> bool {
         let key = &self.resolved;
         if super::acts(action) {
             return is_generated(key);
@@ -283,7 +282,6 @@ impl Key {
             let parts = pairs.iter().map(|pair| write(pair, &old(&pair.parent)));
             parts.collect::<Vec<_>>().join(between)
         };
-        let sets = list(&|pair, old| format!("{} = {old}", pair.child), ", ");
         let same = list(&Pair::to_sqlite, " AND ");
         let found = list(&Pair::to_engine, " AND ");
         let texts_only = match pairs.as_slice() {
@@ -292,18 +290,19 @@ impl Key {
             }
             _ => String::new(),
         };
-        let command = match is_generated(key) {
-            true => format!("SELECT RAISE(ABORT, 'FOREIGN KEY constraint failed') FROM {child}"),
-            false if action == RefAct::NoAction && key.fk.deferred => {
+        let raising = |message: &str| format!("SELECT RAISE(ABORT, '{message}') FROM {child}");
+        let command = match is_generated(key) || action != RefAct::NoAction {
+            true => raising("FOREIGN KEY constraint failed"),
+            false if key.fk.deferred => {
                 let query = literal::text(&deferred_violations::of_child(schema, key)?);
                 let rowid = trigger_text::rowid(&key.child_table)?;
                 let count = match has_deferred_actions(schema) {
                     true => String::new(),
-                    false => format!(", RAISE(ABORT, '{}')", missed_children::MARK),
+                    false => format!(", RAISE(ABORT, '{}')", missed_children::DEFERRED),
                 };
                 format!("SELECT {RECORD_DEFERRED}({query}, {rowid}, {rowid}){count} FROM {child}")
             }
-            false => format!("UPDATE {child} SET {sets}"),
+            false => raising(missed_children::IMMEDIATE),
         };
         let command = format!("{command} WHERE {same}{texts_only} AND NOT ({found})");
         let (event, when) = (format!("BEFORE {event}"), format!("({when})"));

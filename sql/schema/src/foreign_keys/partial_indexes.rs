@@ -58,6 +58,15 @@ pub(super) fn find(schema: &Schema) -> Vec<Misleading> {
     found.collect()
 }
 
+/// If an index is hidden, returns the name of its first column and the expression that has replaced it.
+pub fn hidden_column(index: &Index) -> Option<(&str, &Expr)> {
+    let first = index
+        .columns
+        .first()
+        .filter(|it| it.pos_in_table == EXPR_INDEX_SENTINEL)?;
+    Some((first.name.strip_prefix(HIDDEN)?, first.expr.as_deref()?))
+}
+
 fn declared_name(column: &IndexColumn) -> &str {
     column.name.strip_prefix(HIDDEN).unwrap_or(&column.name)
 }

@@ -225,8 +225,15 @@ pub fn may_resolve_violation(
             writes.extend([Operation::Insert, Operation::Delete].map(|it| Write::new(table, it)));
         }
     }
-    if is_one_row && writes.len() == 1 && !rewrites {
+    if is_one_row && !rewrites && matches!(&*writes, [only] if !only.replaces) {
         return false;
+    }
+    // Children of another type are counted before it is certain that their parent goes.
+    if writes
+        .iter()
+        .any(|it| super::parent_affinity::differ_in_type(schema, &it.table))
+    {
+        return true;
     }
     let times = |name: &str| {
         let is_it = |write: &&Write| write.table.eq_ignore_ascii_case(name);

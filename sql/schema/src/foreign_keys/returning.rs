@@ -63,7 +63,7 @@ pub fn with_check<T>(
     let before = orphan_queries::count_rows(&queries, |sql| connection.prepare(sql))?;
     let check = move |connection: &Arc<Connection>, _: &[Register]| {
         let left = orphan_queries::count_rows(&queries, |sql| transaction::part(connection, sql))?;
-        if left.exceeds(&before) {
+        if left.exceeds(&before)? {
             return Err(violation());
         }
         Ok(Value::Null)

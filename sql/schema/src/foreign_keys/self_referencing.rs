@@ -19,7 +19,7 @@ use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
 use turso_parser::ast::Stmt;
 
-use super::orphan_queries::Census;
+use super::orphan_queries::{Census, Identity};
 use super::{
     ResolvedKey, defer_pragma, deferred_violations, orphan_queries, parent_affinity,
     replace_reinsert,
@@ -160,7 +160,7 @@ impl Tree {
         let is_asked = |child: &BTreeTable, key: &ForeignKey| {
             child.name == self.table && is_own(key, &child.name)
         };
-        orphan_queries::count(&client.connection, is_asked)
+        orphan_queries::count(&client.connection, Identity::Row, is_asked)
     }
 }
 

@@ -54,7 +54,8 @@ impl Session {
             if let Ok(Orphans::Left(now)) = &left
                 && tree
                     .count_orphans(&self.client)
-                    .is_ok_and(|before| now.exceeds(&before))
+                    .and_then(|before| now.exceeds(&before))
+                    .is_ok_and(|is_new| is_new)
             {
                 left = Ok(Orphans::New);
             }

@@ -71,6 +71,37 @@ fn old_orphans_block_nothing() {
     );
 }
 
+/// Keys are compared by their values, although both have the same text.
+#[test]
+fn an_old_orphan_hides_no_new_one_at_commit() {
+    play(
+        "CREATE TABLE parent(k REAL PRIMARY KEY)
+        CREATE TABLE child(p REAL REFERENCES parent DEFERRABLE INITIALLY DEFERRED)
+        PRAGMA foreign_keys = OFF
+        INSERT INTO child VALUES (1.0)
+        PRAGMA foreign_keys = ON
+        BEGIN
+        UPDATE child SET p = 1.0000000000000002
+        COMMIT => !FOREIGN KEY constraint failed",
+    );
+}
+
+/// A statement that needs the comparison is refused if the old orphans do not fit in memory.
+#[test]
+fn too_many_old_orphans_are_reported() {
+    play(
+        "CREATE TABLE tree(id INTEGER PRIMARY KEY, up REFERENCES tree(id))
+        PRAGMA foreign_keys = OFF
+        WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 40) INSERT INTO tree SELECT i, zeroblob(1000000) FROM n
+        PRAGMA foreign_keys = ON
+        INSERT INTO tree VALUES (50, NULL), (51, 50)
+        DELETE FROM tree WHERE id >= 50 => !PRAGMA foreign_key_check
+        DELETE FROM tree WHERE id < 40
+        DELETE FROM tree WHERE id >= 50
+        SELECT id FROM tree => 40",
+    );
+}
+
 /// REPLACE and DROP TABLE succeed despite an invalid foreign key where SQLite does not check that key.
 #[test]
 fn invalid_keys_that_are_never_checked() {

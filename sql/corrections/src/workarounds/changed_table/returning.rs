@@ -12,16 +12,19 @@
 //! SQLite also computes a CTE of the statement only once, and collects the rowids before it changes a row. The
 //! subquery in WHERE makes the engine do so: it would otherwise keep the entry of a deleted row in the index that it
 //! scans until RETURNING is evaluated.
+//!
+//! The engine evaluates the RETURNING of a DELETE before the foreign key actions, and SQLite after them. A subquery that
+//! could observe that is rejected.
 
 use ferrolite_sql_syntax::ast::aggregates::contents::subquery;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
-use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor, refuse};
 use ferrolite_sql_syntax::edits::build;
 use turso_parser::ast::{Expr, Materialized, Name, Select, Stmt, Update};
 
-use super::{Target, cte_scope, is_correlated, returned, row_scope};
+use super::{Target, cte_scope, is_correlated, returned, row_scope, tables};
 use crate::workarounds::queries::update_derived_table::can_flatten_cte;
 
 pub(crate) fn may_apply(stmt: &Stmt) -> bool {
@@ -30,11 +33,14 @@ pub(crate) fn may_apply(stmt: &Stmt) -> bool {
             if !returning.is_empty())
 }
 
-pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>, enforces_keys: bool) -> Result {
     let outside = cte_scope(stmt, outer);
     let Some(mut target) = Target::of(stmt, outer) else {
         return Ok(());
     };
+    if enforces_keys && matches!(stmt, Stmt::Delete { .. }) {
+        check_actions(stmt, &target.table.name, &outside)?;
+    }
     // The engine's choice does not depend on the columns.
     target.assigned = None;
     let (reads, repeated) = Reads::of(stmt, &target, &outside)?;
@@ -62,6 +68,37 @@ pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
         *where_clause = properties::both(where_clause.take(), Some(always));
     }
     Ok(())
+}
+
+/// Rejects a DELETE whose RETURNING reads another table that its actions change. `outside` has the statement's CTEs.
+fn check_actions(stmt: &mut Stmt, target: &str, outside: &Scope<'_>) -> Result {
+    let mut read = Vec::new();
+    for expr in returned(stmt) {
+        visit::exprs(expr, outside, Mode::SYNTAX, |expr, _| {
+            if let Some(query) = subquery(expr) {
+                read.extend(tables::read(query, outside)?);
+            }
+            Ok(Descend::Yes)
+        })?;
+    }
+    if let Some(Some(with)) = properties::with_of(stmt) {
+        for cte in with.ctes.iter_mut().rev() {
+            if read.contains(&cte.tbl_name.as_str().to_ascii_lowercase()) {
+                read.extend(tables::read(&mut cte.select, outside)?);
+            }
+        }
+    }
+    let changed = tables::changed_by_actions(target, outside.schema);
+    match changed
+        .iter()
+        .find(|it| read.contains(it) && !it.eq_ignore_ascii_case(target))
+    {
+        Some(table) => refuse(format!(
+            "RETURNING cannot read {table}, because the foreign key actions of this DELETE change it; query it in a \
+             separate statement"
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Whether each subquery of RETURNING that reads the changed table has just that table in its FROM clause.

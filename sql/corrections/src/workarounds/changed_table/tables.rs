@@ -16,6 +16,12 @@ enum Change {
     Delete,
 }
 
+impl Change {
+    fn assigns(&self, column: &str) -> bool {
+        matches!(self, Self::Update(names) if names.contains(&column.to_ascii_lowercase()))
+    }
+}
+
 fn assigned<'s>(sets: impl Iterator<Item = &'s Set>) -> Change {
     let names = sets.flat_map(|set| &set.col_names);
     Change::Update(names.map(|it| it.as_str().to_ascii_lowercase()).collect())
@@ -33,7 +39,21 @@ pub(super) fn changed(stmt: &mut Stmt, target: &str, schema: &Schema) -> Vec<Str
         }
     };
     let own = own.into_iter().map(|it| (target.to_ascii_lowercase(), it));
-    let mut changes: Vec<_> = own.collect();
+    with_effects(own.collect(), schema)
+}
+
+/// Returns the lowercase names of the tables that the foreign key actions of a DELETE change, also through their triggers.
+pub(super) fn changed_by_actions(target: &str, schema: &Schema) -> Vec<String> {
+    let changes = actions(schema, target, &Change::Delete).into_iter();
+    with_effects(
+        changes
+            .map(|(table, it)| (table.to_ascii_lowercase(), it))
+            .collect(),
+        schema,
+    )
+}
+
+fn with_effects(mut changes: Vec<(String, Change)>, schema: &Schema) -> Vec<String> {
     let mut tables = Vec::new();
     let mut done = 0;
     while let Some((table, change)) = changes.get(done) {
@@ -53,11 +73,10 @@ pub(super) fn changed(stmt: &mut Stmt, target: &str, schema: &Schema) -> Vec<Str
 
 /// Returns the changes that one change causes directly.
 fn effects(schema: &Schema, table: &str, change: &Change) -> Vec<(String, Change)> {
-    let assigns = |column: &str| matches!(change, Change::Update(names) if names.contains(&column.to_ascii_lowercase()));
     let fires = |event: &TriggerEvent| match event {
         TriggerEvent::Insert => *change == Change::Insert,
         TriggerEvent::Update => matches!(change, Change::Update(_)),
-        TriggerEvent::UpdateOf(columns) => columns.iter().any(|it| assigns(it.as_str())),
+        TriggerEvent::UpdateOf(columns) => columns.iter().any(|it| change.assigns(it.as_str())),
         TriggerEvent::Delete => *change == Change::Delete,
     };
     let triggers = schema.get_triggers_for_table(MAIN, table);
@@ -72,6 +91,13 @@ fn effects(schema: &Schema, table: &str, change: &Change) -> Vec<(String, Change
         };
         effects.push((table.as_str().to_owned(), change));
     }
+    effects.extend(actions(schema, table, change));
+    effects
+}
+
+/// Returns those of the [`effects`] that are foreign key actions.
+fn actions(schema: &Schema, table: &str, change: &Change) -> Vec<(String, Change)> {
+    let mut effects = Vec::new();
     for key in ferrolite_sql_schema::foreign_keys::keys_to(schema, table) {
         let columns = key.fk.child_columns.iter();
         let update = Change::Update(columns.map(|it| it.to_ascii_lowercase()).collect());
@@ -80,7 +106,7 @@ fn effects(schema: &Schema, table: &str, change: &Change) -> Vec<(String, Change
                 (RefAct::Cascade, Change::Delete)
             }
             Change::Delete => (key.fk.on_delete, update),
-            _ if key.parent_cols.iter().any(|it| assigns(it)) => (key.fk.on_update, update),
+            _ if key.parent_cols.iter().any(|it| change.assigns(it)) => (key.fk.on_update, update),
             _ => continue,
         };
         if acts(action) {

@@ -89,7 +89,6 @@ fn null_check(program: &PreparedProgram, register: usize, clause: ResolveType) -
     })?;
     let (_, column) = table.columns().iter().enumerate().find(|(position, it)| {
         it.notnull_conflict_clause == Some(clause)
-            && !it.is_generated()
             && !it.is_rowid_alias()
             && first + table.logical_to_physical_column(*position) == register
     })?;

@@ -15,8 +15,8 @@ use ferrolite_sql_bytecode::programs::{self, at};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::verifier::stages::{self, Stage};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
-use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::code;
+use ferrolite_sql_runtime::{MAIN, context};
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::{patterns, upserts};
 use ferrolite_sql_syntax::parser::definition;
@@ -34,7 +34,9 @@ pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
     program.trigger.as_ref().is_some_and(|trigger| {
         let mut words = trigger.sql.as_bytes().windows("ignore".len());
         trigger.commands.iter().any(|it| skipping_clauses(it) > 0)
-            && (trigger.sql.is_empty() || words.any(|it| it.eq_ignore_ascii_case(b"ignore")))
+            && (trigger.sql.is_empty()
+                || trigger.temporary
+                || words.any(|it| it.eq_ignore_ascii_case(b"ignore")))
     })
 }
 
@@ -115,16 +117,21 @@ fn commands(program: &PreparedProgram, schema: &Schema) -> Vec<Command> {
     };
     let writes = |it: &&TriggerCmd| !matches!(it, TriggerCmd::Select(_));
     let compiled = trigger.commands.iter().filter(writes);
-    // The copy of a trigger on a view has no text.
-    let original = trigger
+    // The engine has only the rewritten text of a temporary trigger, and none for the copy of a trigger on a view.
+    let temporary = context::current().and_then(|it| it.temporary.schema());
+    let declared = temporary
+        .as_deref()
+        .filter(|_| trigger.temporary)
+        .unwrap_or(schema);
+    let of_view = trigger
         .name
         .strip_suffix(&format!(" of {}", trigger.table_name));
-    let original = original.and_then(|name| schema.triggers(MAIN).find(|it| it.name == name));
-    let parsed = definition(
-        original
-            .filter(|_| trigger.sql.is_empty())
-            .map_or(&trigger.sql, |it| &it.sql),
-    );
+    let name = of_view.unwrap_or(&trigger.name);
+    let original = declared
+        .triggers(MAIN)
+        .find(|it| it.name.eq_ignore_ascii_case(name));
+    let original = original.filter(|_| trigger.temporary || trigger.sql.is_empty());
+    let parsed = definition(original.map_or(&trigger.sql, |it| &it.sql));
     let written = match &parsed {
         Some(Stmt::CreateTrigger { commands, .. })
             if commands.iter().filter(writes).count() == compiled.clone().count() =>

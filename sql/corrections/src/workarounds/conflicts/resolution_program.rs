@@ -79,6 +79,11 @@ pub(crate) fn edit(program: &mut PreparedProgram, plan: &Plan) -> Result<Recogni
         programs::replace(program, check.jump, goto(programs::len(program)))?;
         programs::append(program, [copy(check.rowid, register, 1), goto(check.end)]);
     }
+    if checks.iter().all(|(_, action)| *action != Action::Update) {
+        // The last clause is the placeholder, which never writes a row.
+        let placeholder = programs::instructions_mut(program).take(row_done);
+        placeholder.skip(last.clause).for_each(keys::waive_all);
+    }
     let replace = Action::Resolve(ResolveType::Replace);
     if checks.iter().any(|(_, action)| *action == replace) {
         keep_deletions(program, last.clause, row_done, write, return_reg)?;
@@ -201,10 +206,6 @@ fn keep_deletions(
         matches!(instruction, Some(Insn::Insert { cursor, .. }) if *cursor == write.cursor)
     };
     let end = (clause..row_done).find(is_rewrite).ok_or_else(unexpected)?;
-    let placeholder = programs::instructions_mut(program)
-        .take(row_done)
-        .skip(clause);
-    placeholder.for_each(keys::waive_all);
     let (row_done, exit) = (target(row_done), target(end));
     for instruction in programs::instructions_mut(program).take(end).skip(clause) {
         match instruction {

@@ -8,8 +8,11 @@
 //! The order decides which rows conflict, and which of them IGNORE and REPLACE keep. The engine scans any index that
 //! has the columns which the statement reads. The rule adds NOT INDEXED, unless the condition may allow a search. If a
 //! constraint then has ON CONFLICT REPLACE, the rows are collected first, as in SQLite.
+//!
+//! The same holds for the DELETE of a parent table, whose order shows in its foreign key actions.
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_schema::foreign_keys::keys_to;
 use ferrolite_sql_schema::without_rowid::write_order::with_collection;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::tables::{
@@ -21,10 +24,17 @@ use turso_parser::ast::{Expr, Indexed, Literal, Operator, Stmt, Update};
 
 /// With `is_command`, the statement belongs to a trigger, and cannot have NOT INDEXED.
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, is_command: bool) -> Result {
-    let Stmt::Update(Update {
+    let is_update = matches!(stmt, Stmt::Update(_));
+    let (Stmt::Update(Update {
         tbl_name,
         indexed: indexed @ None,
         from: None,
+        where_clause,
+        ..
+    })
+    | Stmt::Delete {
+        tbl_name,
+        indexed: indexed @ None,
         where_clause,
         ..
     }) = stmt
@@ -69,9 +79,10 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, is_command: bool) -> Res
             Ok(Descend::Yes)
         })?;
     }
-    if !is_possible && !is_command {
+    if !is_possible && !is_command && (is_update || !keys_to(schema, name).is_empty()) {
         *indexed = Some(Indexed::NotIndexed);
-    } else if replaces_always(schema, name)
+    } else if is_update
+        && replaces_always(schema, name)
         && !where_clause
             .as_deref()
             .is_some_and(|it| finds_one_row(it, schema, &table))

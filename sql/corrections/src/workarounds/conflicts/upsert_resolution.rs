@@ -14,9 +14,10 @@
 //!
 //! In an upsert the engine also treats REPLACE, and a constraint's own IGNORE, as ABORT. There the last clause is a
 //! placeholder that receives the remaining conflicts, and the [program is edited](super::resolution_program) to resolve
-//! each as the [`Plan`] says. The same is done for two other statements:
+//! each as the [`Plan`] says. The same is done for three other statements:
 //!
 //! - An upsert whose target the engine [cannot match](upsert_target::is_unmatchable). Its clause loses the target.
+//! - An upsert whose [rowid the engine checks too late](upsert_replace_constraint::postpones_rowid).
 //! - A plain INSERT that would [lose an index entry](replace_index_entry).
 //!
 //! Only a client's own statement has a plan. The placeholder runs no foreign key actions and fires no triggers, so it
@@ -34,7 +35,7 @@ use turso_parser::ast::{
 };
 
 use super::upsert_target::{self, Key};
-use crate::workarounds::replace_index_entry;
+use crate::workarounds::{replace_index_entry, upsert_replace_constraint};
 
 /// How the conflicts of an INSERT are resolved, where its AST cannot express that.
 #[derive(Debug, Default)]
@@ -158,6 +159,17 @@ impl<'s> Insert<'s> {
         }
         let has_catch_all = upserts::clauses(clauses.as_deref()).any(|it| it.index.is_none());
         let keys = match has_catch_all {
+            true if self.written.is_none()
+                && !targeted.contains(&Key::Rowid)
+                && upsert_replace_constraint::postpones_rowid(
+                    clauses.as_deref(),
+                    self.schema,
+                    &self.table.name,
+                ) =>
+            {
+                let others = self.untargeted(&targeted);
+                others.map(|key| (name(key), Action::Update)).collect()
+            }
             true => Vec::new(),
             false => self.add_last_clause(clauses, &targeted),
         };

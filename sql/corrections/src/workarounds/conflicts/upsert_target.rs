@@ -7,11 +7,13 @@
 //! ```
 //!
 //! SQLite compares the expressions after it has resolved their names. The engine compares parts of them as they were
-//! written, so the target is given the spelling of its index.
+//! written, so the target is given the spelling of its index. That includes the `+column` of an index that is
+//! [hidden](partial_indexes) while a client's statement is compiled.
 
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_schema::foreign_keys::partial_indexes;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
@@ -37,7 +39,8 @@ impl PartialEq for Key<'_> {
     }
 }
 
-pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
+/// With `is_command`, the statement belongs to a trigger.
+pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, is_command: bool) -> Result {
     let Stmt::Insert { tbl_name, .. } = stmt else {
         return Ok(());
     };
@@ -45,6 +48,9 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         return Ok(());
     };
     for target in upserts::targets(stmt) {
+        if !is_command && let Some(respelled) = for_hidden_index(target, &table, schema)? {
+            *target = respelled;
+        }
         let Some(Key::Index(index)) = key(target, &table, schema)? else {
             continue;
         };
@@ -61,6 +67,29 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         }
     }
     Ok(())
+}
+
+/// Returns the target in the spelling of the hidden index that it names, if it names one.
+fn for_hidden_index(
+    target: &UpsertIndex,
+    table: &BTreeTable,
+    schema: &Schema,
+) -> Result<Option<UpsertIndex>> {
+    for index in schema.get_indices(MAIN, &table.name) {
+        let Some((name, expr)) = partial_indexes::hidden_column(index) else {
+            continue;
+        };
+        let mut respelled = target.clone();
+        for term in &mut respelled.targets {
+            if is_named(&canonical(without_collation(&term.expr).0)?, name) {
+                *term.expr = expr.clone();
+            }
+        }
+        if key(&respelled, table, schema)? == Some(Key::Index(index)) {
+            return Ok(Some(respelled));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the constraint that a conflict target names. Of several, that is the one which the engine chooses.

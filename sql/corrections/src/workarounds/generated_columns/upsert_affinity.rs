@@ -99,7 +99,8 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     Ok(Recognition::Complete)
 }
 
-fn conversion((register, affinity): (usize, char)) -> Insn {
+/// Builds the instruction that applies an affinity to a register.
+pub(crate) fn conversion((register, affinity): (usize, char)) -> Insn {
     Insn::Affinity {
         start_reg: register,
         count: NonZero::<usize>::MIN,

@@ -25,13 +25,15 @@ use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::temporary::{self};
 use ferrolite_sql_schema::foreign_keys::parent_affinity::{PREFIX, is_internal};
 use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::tables::acts;
 use ferrolite_sql_syntax::ast::visit::{Result, refuse};
+use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_syntax::expansion;
 use ferrolite_sql_text::literal;
-use limbo_core::schema::Trigger;
+use limbo_core::schema::{BTreeTable, Trigger};
 use limbo_core::{MAIN_DB_ID, Statement, TEMP_DB_ID};
 use turso_parser::ast::{
-    Expr, Name, Operator, QualifiedName, ResolveType, Stmt, TriggerCmd, TriggerEvent, TriggerTime,
+    Expr, Name, Operator, RefAct, ResolveType, Stmt, TriggerCmd, TriggerEvent, TriggerTime,
 };
 
 use super::editor::{Editor, callee, calls};
@@ -131,8 +133,8 @@ type TableId = (usize, String);
 pub(super) struct Carriers<'a> {
     client: &'a SessionContext,
     adjust: &'a dyn Fn(Statement) -> Result<Statement>,
-    /// The UPDATE statements that were compiled.
-    updates: Vec<(TableId, Option<ResolveType>, Arc<PreparedProgram>)>,
+    /// The UPDATE statements that were compiled, with their texts.
+    updates: Vec<(String, Arc<PreparedProgram>)>,
     /// Those that contain the deletions in use.
     deleting: Vec<Arc<PreparedProgram>>,
 }
@@ -156,11 +158,37 @@ impl<'a> Carriers<'a> {
         trigger: &Trigger,
         on_conflict: Option<ResolveType>,
     ) -> Result<Arc<PreparedProgram>> {
-        let update = self.update(self.table_of(trigger), on_conflict)?;
+        let update = self.update(&self.table_of(trigger), on_conflict, &[ROWID])?;
         let wanted = name(BODY, trigger);
         find(&update, |it| {
             it.name == wanted && it.temporary == trigger.temporary
         })
+    }
+
+    /// Returns the subprogram of a trigger that a foreign key action fires, compiled under OR ABORT.
+    pub(super) fn aborting(&mut self, trigger: &Trigger) -> Result<Arc<PreparedProgram>> {
+        let id = self.table_of(trigger);
+        let table = self.declared(&id)?;
+        let keys = table.iter().flat_map(|it| &it.foreign_keys);
+        let keys = keys.filter(|it| {
+            acts(it.on_update) || acts(it.on_delete) && it.on_delete != RefAct::Cascade
+        });
+        let columns: Vec<&str> = keys
+            .flat_map(|it| it.child_columns.iter().map(String::as_str))
+            .collect();
+        let update = self.update(&id, Some(ResolveType::Abort), &columns)?;
+        find(&update, |it| {
+            it.name == trigger.name && it.temporary == trigger.temporary
+        })
+    }
+
+    fn declared(&self, (database, table): &TableId) -> Result<Option<Arc<BTreeTable>>> {
+        let schemas = self
+            .client
+            .temporary
+            .over(self.client.connection.current_schema())?;
+        let name = build::full_name(database_name(*database), table);
+        Ok(temporary::table(schemas.visible(), &name, false).and_then(|it| it.btree()))
     }
 
     /// Returns a subprogram that deletes the row with the rowid in its parameter, or `None` if the table has no DELETE
@@ -197,7 +225,7 @@ impl<'a> Carriers<'a> {
                  is hidden by a temporary table; turn PRAGMA recursive_triggers off"
             ));
         }
-        let update = self.update(id, None)?;
+        let update = self.update(&id, None, &[ROWID])?;
         let wanted = name(DELETION, trigger);
         let deletion = find(&update, |it| {
             it.name == wanted && it.temporary == is_temporary
@@ -240,51 +268,45 @@ impl<'a> Carriers<'a> {
         (database, trigger.table_name.to_ascii_lowercase())
     }
 
-    /// Compiles the UPDATE that contains the carriers of a table.
+    /// Compiles an UPDATE of some columns of a table. That of the rowid contains the carriers.
     fn update(
         &mut self,
-        table: TableId,
+        table: &TableId,
         on_conflict: Option<ResolveType>,
+        columns: &[&str],
     ) -> Result<Arc<PreparedProgram>> {
-        let mut known = self.updates.iter();
-        if let Some((.., program)) = known.find(|it| it.0 == table && it.1 == on_conflict) {
+        let clause = on_conflict.map_or_else(String::new, |it| format!("OR {it} "));
+        let sql = format!(
+            "UPDATE {clause}{} SET {}",
+            full_name(table),
+            nulls(columns.iter().copied())
+        );
+        if let Some((_, program)) = self.updates.iter().find(|it| it.0 == sql) {
             return Ok(Arc::clone(program));
         }
-        let database = match table.0 {
-            MAIN_DB_ID => "main",
-            _ => "temp",
-        };
-        let clause = on_conflict.map_or_else(String::new, |it| format!("OR {it} "));
-        let name = literal::identifier(&table.1);
-        let sql = format!("UPDATE {clause}{database}.{name} SET {ROWID} = NULL");
         let connection = &self.client.connection;
         let statement = compilation::interruptible(|| {
-            compilation::watch(connection, self.measure(database, &table.1)?)?;
-            (self.adjust)(connection.prepare(sql)?)
+            compilation::watch(connection, self.measure(table)?)?;
+            (self.adjust)(connection.prepare(&sql)?)
         })?;
         let program = Arc::clone(statement.get_program().prepared());
-        self.updates
-            .push((table, on_conflict, Arc::clone(&program)));
+        self.updates.push((sql, Arc::clone(&program)));
         Ok(program)
     }
 
     /// Checks that the carriers of a table are not too large to compile, and returns their size in terms. Those of
     /// temporary triggers are not in the session's copy of the schema, so every kind of write is measured.
-    fn measure(&self, database: &str, table: &str) -> Result<u64> {
+    fn measure(&self, table: &TableId) -> Result<u64> {
         let connection = &self.client.connection;
         let schemas = self.client.temporary.over(connection.current_schema())?;
-        let exact = |name: &str| Name::exact(name.to_owned());
-        let name = QualifiedName::fullname(exact(database), exact(table));
-        let known = temporary::table(schemas.visible(), &name, false);
+        let known = self.declared(table)?;
         let columns = known.iter().flat_map(|known| known.columns());
         let columns = columns.filter_map(|column| column.name.as_deref());
-        let sets: Vec<String> = (columns.chain(ferrolite_sql_syntax::ast::scope::ROWID))
-            .map(|column| format!("{} = NULL", literal::identifier(column)))
-            .collect();
-        let table = format!("{database}.{}", literal::identifier(table));
+        let sets = nulls(columns.chain(ferrolite_sql_syntax::ast::scope::ROWID));
+        let table = full_name(table);
         let writes = [
             format!("INSERT INTO {table} DEFAULT VALUES"),
-            format!("UPDATE {table} SET {}", sets.join(", ")),
+            format!("UPDATE {table} SET {sets}"),
             format!("DELETE FROM {table}"),
         ];
         let writes = writes
@@ -296,6 +318,27 @@ impl<'a> Carriers<'a> {
             })
             .sum()
     }
+}
+
+fn database_name(database: usize) -> &'static str {
+    match database {
+        MAIN_DB_ID => "main",
+        _ => "temp",
+    }
+}
+
+fn full_name((database, table): &TableId) -> String {
+    format!(
+        "{}.{}",
+        database_name(*database),
+        literal::identifier(table)
+    )
+}
+
+/// Returns the assignments of NULL to columns.
+fn nulls<'c>(columns: impl Iterator<Item = &'c str>) -> String {
+    let sets = columns.map(|it| format!("{} = NULL", literal::identifier(it)));
+    sets.collect::<Vec<_>>().join(", ")
 }
 
 fn find(

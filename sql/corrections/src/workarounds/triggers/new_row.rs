@@ -6,14 +6,18 @@
 //! ```
 //!
 //! The engine converts them after the triggers have run. The instructions that do so are repeated before the triggers.
+//! Generated columns are computed earlier still, so each column is also converted where they copy it.
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use std::collections::BTreeMap;
+
+use ferrolite_sql_bytecode::instructions::{copy_at, numbered};
 use ferrolite_sql_bytecode::programs::{address, at, goto};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use turso_parser::ast::{TriggerEvent, TriggerTime};
 
 use super::editor::{Editor, Firing, firings};
+use crate::workarounds::generated_columns::upsert_affinity::conversion;
 
 pub(super) fn is_needed(program: &PreparedProgram) -> bool {
     given_rowids(program).next().is_some()
@@ -41,10 +45,37 @@ pub(super) fn edit(editor: &mut Editor<'_>) -> Recognition {
         let target_pc = editor.append([convert, goto(test + 2)]);
         editor.set(test, Insn::NotNull { reg, target_pc });
     }
+    let mut conversions = BTreeMap::new();
     for (firing, check) in type_checks(original) {
+        let affinities: BTreeMap<usize, char> = check.iter().flat_map(source_affinities).collect();
+        conversions.extend((0..firing.start).filter_map(|address| {
+            let (source, _) = copy_at(original, address)?;
+            Some((address, (source, *affinities.get(&source)?)))
+        }));
         editor.before_firing(firing, check);
     }
+    for (address, register) in conversions {
+        editor.before(address, [conversion(register)]);
+    }
     Recognition::complete_if(!has_unknown_test(original))
+}
+
+/// For the type check of a table with generated columns, returns the register and the affinity of each typed column.
+fn source_affinities(instruction: &Insn) -> Vec<(usize, char)> {
+    match instruction {
+        Insn::TypeCheck {
+            start_reg,
+            table_reference: table,
+            ..
+        } if table.has_virtual_columns => {
+            let stored = (*start_reg..).zip(table.columns().iter().filter(|it| !it.is_generated()));
+            let typed = stored.filter(|(_, it)| it.strict_value_type().is_some());
+            typed
+                .map(|(register, it)| (register, it.affinity().aff_mask()))
+                .collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// Finds the tests that replace a NULL rowid with -1 for BEFORE INSERT triggers. Returns their addresses and registers.
