@@ -13,11 +13,14 @@
 //! | *t* equals the voter's term | rejected with the voter's term | as below, unless it voted for another node or knows the leader |
 //! | leader contact within the minimum election timeout, and no transfer | rejected | ignored |
 //! | the candidate's log is less up to date than the voter's log or claim | rejected | rejected, but the voter adopts *t* |
+//! | the voter has the lower ID and an equal log, and awaits the response to its own pre-vote for *t* | rejected | |
 //! | otherwise | granted; no state changes | granted after term and vote are persisted |
 //!
 //! The third row is *leader stickiness*, on which leases depend. A node that has just started behaves as if it had
 //! leader contact, because it may have had contact just before the restart. Conversely, a leader steps down if no
 //! quorum has responded within the maximum election timeout. Stepping down does not clear the vote of the term.
+//!
+//! Without the fifth row, two nodes whose pre-votes cross would both win them, and then split the votes. On slow links that is common.
 
 use crate::action::{State, TransferOutcome};
 use crate::configuration::Member;
@@ -163,6 +166,15 @@ impl Raft {
             .max(self.hard.claim.unwrap_or(Position::ZERO))
     }
 
+    /// Returns whether the pre-vote of `from` has crossed an equally good one of this node, which has the lower ID.
+    fn has_precedence(&self, from: NodeId, term: Term, last: Position) -> bool {
+        self.state == State::PreCandidate
+            && self.options.id < from
+            && (term, last) == (self.hard.term.saturating_add(1), self.log.last())
+            && self.configurations.current().is_voter(from)
+            && !self.votes.contains_key(&from)
+    }
+
     pub(crate) fn on_vote_request(
         &mut self,
         from: NodeId,
@@ -173,8 +185,10 @@ impl Raft {
     ) {
         let leader_is_active = self.has_recent_leader() && !transfer;
         if pre {
-            let granted =
-                term > self.hard.term && !leader_is_active && last >= self.vote_position();
+            let granted = term > self.hard.term
+                && !leader_is_active
+                && last >= self.vote_position()
+                && !self.has_precedence(from, term, last);
             let response_term = if granted { term } else { self.hard.term };
             self.send_immediately(from, response_term, Body::VoteResponse { pre, granted });
             return;

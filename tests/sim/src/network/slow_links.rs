@@ -42,11 +42,13 @@ pub enum Traffic {
 /// The parameters of a scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct SlowLinks {
+    /// Decides the timeouts and delays.
+    pub seed: u64,
     /// What happens.
     pub traffic: Traffic,
     /// The capacity of the links.
     pub bandwidth: Bandwidth,
-    /// Whether the nodes announce that they support pacing.
+    /// Whether leaders pace what they send.
     pub is_paced: bool,
     /// The size of the data, in pages.
     pub pages: u64,
@@ -71,8 +73,7 @@ impl SlowLinks {
     /// # Errors
     /// Returns an error if a statement fails, a node changes its role, or the scenario does not end.
     pub fn run(self) -> Result<Transferred, String> {
-        // The seed decides how often the votes split, so a change in the nodes' traffic can change the count of elections.
-        let mut plan = Plan::draw(2, None);
+        let mut plan = Plan::draw(self.seed, None);
         let defaults = Options::default();
         plan.faults = BTreeSet::from([Fault::Roles, Fault::Silence, Fault::Bandwidth]);
         plan.nodes = NODES;

@@ -10,8 +10,9 @@ const DATA_BYTES: u64 = PAGES * 4096;
 const SLOW: u64 = 125_000;
 
 /// Runs a scenario with 200 ms of round-trip time.
-fn run(traffic: Traffic, limits_sender: bool, is_paced: bool) -> Transferred {
+fn run(seed: u64, traffic: Traffic, limits_sender: bool, is_paced: bool) -> Transferred {
     let scenario = SlowLinks {
+        seed,
         traffic,
         bandwidth: Bandwidth {
             bytes_per_second: SLOW,
@@ -29,7 +30,7 @@ fn run(traffic: Traffic, limits_sender: bool, is_paced: bool) -> Transferred {
 /// Each receiver gets the data once, at nearly the speed of the link, and no election takes place.
 fn check(traffic: Traffic, receivers: u64, max_percent: u64) {
     for (limits_sender, is_paced) in [(false, true), (true, true), (true, false)] {
-        let transferred = run(traffic, limits_sender, is_paced);
+        let transferred = run(1, traffic, limits_sender, is_paced);
         assert_eq!(transferred.elections, 0);
         let percent = transferred.bytes * 100 / (receivers * DATA_BYTES);
         assert!(
@@ -70,9 +71,11 @@ fn a_transfer_does_not_delay_a_failover() {
         (Traffic::NobodyHearsLeader, 0),
         (Traffic::LeaderHearsNobody, 900),
     ] {
-        let transferred = run(traffic, true, true);
-        assert!((1..=3).contains(&transferred.elections));
-        let limit_ms = stepping_down_ms + transferred.elections * 1500;
-        assert!(transferred.time < Duration::from_millis(limit_ms));
+        for seed in 1..=7 {
+            let transferred = run(seed, traffic, true, true);
+            assert_eq!(transferred.elections, 1);
+            let limit_ms = stepping_down_ms + 1500;
+            assert!(transferred.time < Duration::from_millis(limit_ms));
+        }
     }
 }
