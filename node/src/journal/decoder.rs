@@ -1,6 +1,6 @@
 //! Decodes log entries into journal records.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use ferrolite_wire::Value;
 use ferrolite_wire::changes::{
     Change, ChangedColumn, ChangedRow, ChangedTable, Changes, Definition, RowChange,
 };
+use hashlink::LinkedHashSet;
 
 use super::pages::{ATTEMPTS, Changed, EmptyDatabase, Tracked};
 use super::segment::{Kind, put};
@@ -44,7 +45,7 @@ pub(super) struct Decoder {
     /// [`SWITCH`], and the captured databases that are cached or were written since the last checkpoint.
     tracked: BTreeMap<String, Tracked>,
     /// The databases with caches, the most recently written last.
-    cached: VecDeque<String>,
+    cached: LinkedHashSet<String>,
     /// The fingerprint at the last decoded entry.
     fingerprint: u32,
     /// Fingerprints that are not in a record yet.
@@ -185,8 +186,7 @@ impl Decoder {
 
     /// Keeps the caches of this database, and frees those of the one that was written least recently.
     fn keep_cached(&mut self, name: &str) {
-        self.cached.retain(|cached| cached != name);
-        self.cached.push_back(name.to_owned());
+        self.cached.insert(name.to_owned());
         if self.cached.len() > CACHED_DATABASES
             && let Some(oldest) = self.cached.pop_front()
             && let Some(tracked) = self.tracked.get_mut(&oldest)

@@ -12,13 +12,14 @@
 //! newest, or whether the database has been closed or replaced since. The cache is cleared only when the log itself may
 //! have changed, because leadership was lost.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use ferrolite_consensus::Index;
 use ferrolite_wal::frames::Base;
 use ferrolite_wal::view::FrameLocation;
+use hashlink::LinkedHashSet;
 use parking_lot::Mutex;
 
 /// The memory for the images of all databases: a fraction of that for the sessions' page caches, within bounds.
@@ -54,24 +55,16 @@ impl Logged {
     }
 }
 
-#[derive(Debug)]
-struct CacheEntry {
-    /// The image is empty if only the position is kept.
-    logged: Logged,
-    /// Its key in [`State::order`] or [`State::places`].
-    used: u64,
-}
-
 #[derive(Debug, Default)]
 struct State {
-    databases: HashMap<Arc<str>, HashMap<u32, CacheEntry>>,
+    /// An image is empty if only its position is kept.
+    databases: HashMap<Arc<str>, HashMap<u32, Logged>>,
     /// The pages with an image, ordered by their last write.
-    order: BTreeMap<u64, (Arc<str>, u32)>,
+    order: LinkedHashSet<(Arc<str>, u32)>,
     /// The same for pages of which only the position is kept.
-    places: BTreeMap<u64, (Arc<str>, u32)>,
+    places: LinkedHashSet<(Arc<str>, u32)>,
     /// The images that were replaced last, oldest first.
     replaced: VecDeque<Logged>,
-    next: u64,
     bytes: usize,
     /// No delta refers to an entry before this one.
     anchor: Index,
@@ -97,24 +90,22 @@ impl State {
             logged.root <= logged.place.index,
             "an image stands on a later entry than its own"
         );
-        let used = self.next;
-        self.next += 1;
         self.bytes += logged.image.len();
-        self.order.insert(used, (Arc::clone(name), page_no));
+        let key = (Arc::clone(name), page_no);
+        self.places.remove(&key);
+        self.order.insert(key);
         let pages = self.databases.entry(Arc::clone(name)).or_default();
         let index = logged.place.index;
-        if let Some(before) = pages.insert(page_no, CacheEntry { logged, used }) {
+        if let Some(before) = pages.insert(page_no, logged) {
             debug_assert!(
-                before.logged.place.index <= index,
+                before.place.index <= index,
                 "an older image takes the place of a newer one"
             );
-            self.bytes -= before.logged.image.len();
-            self.order.remove(&before.used);
-            self.places.remove(&before.used);
-            if !before.logged.image.is_empty() {
+            self.bytes -= before.image.len();
+            if !before.image.is_empty() {
                 self.replaced
                     .drain(..self.replaced.len().saturating_sub(MAX_REPLACED - 1));
-                self.replaced.push_back(before.logged);
+                self.replaced.push_back(before);
             }
         }
     }
@@ -122,21 +113,21 @@ impl State {
     /// Evicts the least recently written pages: first their images, then their positions.
     fn shrink(&mut self, max_bytes: usize) {
         while self.bytes > max_bytes
-            && let Some((used, (name, page_no))) = self.order.pop_first()
+            && let Some((name, page_no)) = self.order.pop_front()
         {
             let pages = self.databases.get_mut(&name);
             if let Some(kept) = pages.and_then(|pages| pages.get_mut(&page_no)) {
-                self.bytes -= kept.logged.image.len();
-                kept.logged.image = Bytes::new();
-                if kept.logged.root >= self.anchor {
-                    self.places.insert(used, (name, page_no));
+                self.bytes -= kept.image.len();
+                kept.image = Bytes::new();
+                if kept.root >= self.anchor {
+                    self.places.insert((name, page_no));
                 } else {
                     self.forget(&name, page_no);
                 }
             }
         }
         while self.places.len() > MAX_POSITIONS
-            && let Some((_, (name, page_no))) = self.places.pop_first()
+            && let Some((name, page_no)) = self.places.pop_front()
         {
             self.forget(&name, page_no);
         }
@@ -171,7 +162,7 @@ impl PageImageCache {
     pub(crate) fn last(&self, database: &str, page_no: u32) -> Option<Logged> {
         let state = self.state.lock();
         let kept = state.databases.get(database)?.get(&page_no)?;
-        (!kept.logged.image.is_empty()).then(|| kept.logged.clone())
+        (!kept.image.is_empty()).then(|| kept.clone())
     }
 
     /// Loads the last image of a page with `read`, if only its position is cached.
@@ -183,7 +174,7 @@ impl PageImageCache {
     ) {
         let known = |state: &State| {
             let kept = state.databases.get(database)?.get(&page_no)?;
-            kept.logged.image.is_empty().then(|| kept.logged.clone())
+            kept.image.is_empty().then(|| kept.clone())
         };
         let Some(logged) = known(&self.state.lock()) else {
             return;
@@ -206,7 +197,7 @@ impl PageImageCache {
     pub(crate) fn note_anchor(&self, index: Index) {
         let mut state = self.state.lock();
         state.anchor = index;
-        for (name, page_no) in std::mem::take(&mut state.places).into_values() {
+        for (name, page_no) in std::mem::take(&mut state.places) {
             state.forget(&name, page_no);
         }
     }
@@ -215,7 +206,7 @@ impl PageImageCache {
     pub(crate) fn at(&self, database: &str, page_no: u32, place: FrameLocation) -> Option<Bytes> {
         let state = self.state.lock();
         let kept = state.databases.get(database)?.get(&page_no)?;
-        let mut images = std::iter::once(&kept.logged).chain(state.replaced.iter().rev());
+        let mut images = std::iter::once(kept).chain(state.replaced.iter().rev());
         let found = images.find(|it| it.place == place && !it.image.is_empty());
         found.map(|it| it.image.clone())
     }

@@ -7,10 +7,10 @@
 //!
 //! If file descriptors run out, the cache closes its own files first and then waits.
 
-use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
+use hashlink::LinkedHashMap;
 use parking_lot::Mutex;
 
 use crate::backend::{Backend, BackendFile, is_out_of_descriptors, wait_for_descriptor};
@@ -28,26 +28,19 @@ pub(super) struct FileCache {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Open files with their segment numbers, most recently used last.
-    open: VecDeque<(u64, Arc<dyn BackendFile>)>,
+    /// Open files by their segment numbers, most recently used last.
+    open: LinkedHashMap<u64, Arc<dyn BackendFile>>,
     /// Segments below this number have been dropped. They are not cached if a late reader opens them.
     first: u64,
 }
 
 impl State {
-    fn take(&mut self, number: u64) -> Option<Arc<dyn BackendFile>> {
-        // Reads tend to stay in one segment, so search from the most recent.
-        let at = self.open.iter().rposition(|(open, _)| *open == number)?;
-        self.open.remove(at).map(|(_, file)| file)
-    }
-
     /// Caches a file. Returns the evicted file, which the caller closes after releasing the lock.
     fn keep(&mut self, number: u64, file: Arc<dyn BackendFile>) -> Option<Arc<dyn BackendFile>> {
         if number < self.first {
             return None;
         }
-        let same = self.take(number);
-        self.open.push_back((number, file));
+        let same = self.open.insert(number, file);
         if self.open.len() > MAX_OPEN_FILES {
             return self.open.pop_front().map(|(_, oldest)| oldest);
         }
@@ -84,12 +77,8 @@ impl FileCache {
 
     /// Returns the file of segment `number`, opening it if necessary.
     pub fn get(&self, number: u64) -> io::Result<Arc<dyn BackendFile>> {
-        {
-            let mut state = self.state.lock();
-            if let Some(file) = state.take(number) {
-                state.open.push_back((number, Arc::clone(&file)));
-                return Ok(file);
-            }
+        if let Some(file) = self.state.lock().open.to_back(&number) {
+            return Ok(Arc::clone(file));
         }
         let name = segment_name(number);
         let file = wait_for_descriptor(|| {
@@ -107,13 +96,13 @@ impl FileCache {
 
     /// Removes the file of segment `number` from the cache and returns it for recycling.
     pub fn release(&self, number: u64) -> io::Result<Arc<dyn BackendFile>> {
-        let open = self.state.lock().take(number);
+        let open = self.state.lock().open.remove(&number);
         open.map_or_else(|| self.backend.open(&segment_name(number), false), Ok)
     }
 
     /// Evicts the segments before `first`, which have been dropped.
     pub fn forget_before(&self, first: u64) {
-        let gone: VecDeque<_> = {
+        let gone: LinkedHashMap<_, _> = {
             let mut state = self.state.lock();
             state.first = state.first.max(first);
             let (gone, kept) = std::mem::take(&mut state.open)

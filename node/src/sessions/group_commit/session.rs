@@ -1,9 +1,9 @@
 //! The shared engine session that runs group commits. The [`queue`](super::queue) schedules it.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use ferrolite_sql::{Counters, Error, Exceeded, Session, Statement, Step, WriteLock};
+use hashlink::LruCache;
 
 use super::queue::Write;
 use crate::databases::live::LiveDatabase;
@@ -51,8 +51,7 @@ pub(crate) struct GroupCommitSession {
     session: Session,
     begin: Statement,
     commit: Statement,
-    /// In least recently used order.
-    statements: VecDeque<SharedStatement>,
+    statements: LruCache<Arc<str>, SharedStatement>,
     programs: Holder,
     thresholds: Thresholds,
 }
@@ -72,7 +71,7 @@ impl GroupCommitSession {
             begin: control("BEGIN")?,
             commit: control("COMMIT")?,
             session,
-            statements: VecDeque::new(),
+            statements: LruCache::new(MAX_CACHED_STATEMENTS),
             programs: Holder::new(memory),
             thresholds,
         })
@@ -88,7 +87,7 @@ impl GroupCommitSession {
         dequeue: impl FnOnce(&dyn Fn(&Write) -> bool) -> Vec<Write>,
     ) -> (Vec<Write>, Vec<Verdict>) {
         self.session.take_write_lock(lock);
-        let writes = dequeue(&|write| self.position_of(&write.request.sql).is_some());
+        let writes = dequeue(&|write| self.statements.contains_key(&write.request.sql));
         let verdicts = match writes.as_slice() {
             [] => Vec::new(),
             [write] => vec![self.run_one(write)],
@@ -126,13 +125,9 @@ impl GroupCommitSession {
         (submitted, kept)
     }
 
-    fn position_of(&self, sql: &str) -> Option<usize> {
-        self.statements.iter().rposition(|kept| *kept.sql == *sql)
-    }
-
     /// Takes the statement out of the cache, or prepares it for the current schema. The client may know only an older one.
     fn take(&mut self, sql: &Arc<str>) -> Option<SharedStatement> {
-        let kept = (self.position_of(sql)).and_then(|place| self.statements.remove(place));
+        let kept = self.statements.remove(sql);
         if let Some(kept) = kept.filter(|it| self.session.is_current(&it.statement)) {
             return Some(kept);
         }
@@ -146,13 +141,10 @@ impl GroupCommitSession {
     }
 
     fn put_back(&mut self, kept: SharedStatement) {
-        if self.statements.len() >= MAX_CACHED_STATEMENTS {
-            self.statements.pop_front();
-        }
         if kept.charge.may_be_kept() {
-            self.statements.push_back(kept);
+            self.statements.insert(Arc::clone(&kept.sql), kept);
         }
-        while self.programs.has_excess() && self.statements.pop_front().is_some() {}
+        while self.programs.has_excess() && self.statements.remove_lru().is_some() {}
     }
 
     fn run_one(&mut self, write: &Write) -> Verdict {
