@@ -185,6 +185,7 @@ INSERT INTO t VALUES (1, 'b', 0), (3, 'c', NULL), (4, 'b', 0) ON CONFLICT DO UPD
 CREATE TABLE log(id INT UNIQUE); CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT OR IGNORE INTO log VALUES (1); END;
 INSERT INTO t VALUES (2, 'a', 0), (5, 'e', 0), (6, 'f', 0) ON CONFLICT DO UPDATE SET n = n + 10; SELECT * FROM t;
 -- @ the INTEGER key of a table WITHOUT ROWID is checked first
+-- differs when temporary: the order of the keys, which SQLite does not specify, is corrected only for permanent tables
 CREATE TABLE t(id INTEGER PRIMARY KEY, code TEXT UNIQUE, n INT) WITHOUT ROWID; INSERT INTO t VALUES (1, 'a', 0), (2, 'b', 0);
 INSERT INTO t VALUES (1, 'b', 0) ON CONFLICT DO UPDATE SET n = 1; SELECT * FROM t;
 -- @ a partial index on a child key is a conflict target
