@@ -156,6 +156,15 @@ pub fn corrected(column: &Column) -> Option<Value> {
     is_marked.then(|| of_column(column))
 }
 
+/// Returns the default of a column as a literal, if versions of SQLite read different values from a record that lacks it.
+pub fn ambiguous(column: &Column) -> Option<String> {
+    match corrected(column).filter(|_| !column.affinity().is_numeric())? {
+        Value::Text(text) => Some(literal::text_in_script(text.as_str())),
+        Value::Numeric(Numeric::Float(real)) => Some(literal::real_in_script(real.into())),
+        _ => None,
+    }
+}
+
 fn marked(default: Expr) -> Expr {
     Expr::Parenthesized(vec![Box::new(Expr::Parenthesized(vec![Box::new(default)]))])
 }
@@ -164,6 +173,12 @@ fn marked(default: Expr) -> Expr {
 /// an INTEGER for a whole REAL without an affinity.
 fn depends_on_version(default: &Expr, affinity: Affinity) -> bool {
     match (unwrapped(default), affinity) {
+        // The text of -0.0 has no sign.
+        (Expr::Unary(UnaryOperator::Negative, _), Affinity::Text)
+            if value(default).as_ref().and_then(whole) == Some(0) =>
+        {
+            true
+        }
         (Expr::Unary(_, operand), _) => depends_on_version(operand, affinity),
         (Expr::Literal(Literal::True | Literal::False), Affinity::Text) => true,
         (Expr::Literal(Literal::Numeric(digits)), Affinity::Text) => {

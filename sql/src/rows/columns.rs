@@ -32,6 +32,8 @@ pub struct Table {
     sql: String,
     /// The values of columns that were added after a row was written.
     defaults: Vec<Value>,
+    /// For each column, the literal of a default that a copy must [store](constant_defaults::ambiguous) in older rows.
+    pub(super) ambiguous_defaults: Vec<Option<String>>,
     model: Mutex<Option<ScratchTable>>,
 }
 
@@ -116,6 +118,8 @@ impl Table {
             sources,
             sql,
             defaults: (table.columns().iter().map(constant_defaults::of_column)).collect(),
+            ambiguous_defaults: (table.columns().iter().map(constant_defaults::ambiguous))
+                .collect(),
             model: Mutex::default(),
         })
     }

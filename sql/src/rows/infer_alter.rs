@@ -20,6 +20,8 @@ pub(super) struct Steps {
     dropped: Vec<String>,
     /// Pairs of old and new names.
     pub(super) renamed: Vec<(String, String)>,
+    /// For each new column, the assignment that must follow if it is added.
+    assignments: Vec<Option<String>>,
 }
 
 impl Steps {
@@ -31,7 +33,9 @@ impl Steps {
         };
         let mut steps = Self::default();
         let mut next = 0;
-        for column in &new.columns {
+        for (column, default) in new.columns.iter().zip(&new.ambiguous_defaults) {
+            let assign = |value| format!("{} = {value}", literal::identifier(&column.name));
+            steps.assignments.push(default.as_ref().map(assign));
             let is_kept = is_in(old, &column.name);
             let from = loop {
                 let Some(was) = old.columns.get(next) else {
@@ -130,6 +134,9 @@ impl Steps {
             }
             text = Columns::of(&text)?.with(&definition)?;
             statements.push(format!("ALTER TABLE {name} ADD COLUMN {definition}"));
+            if let Some(assignment) = self.assignments.get(column)? {
+                statements.push(format!("UPDATE {name} SET {assignment}"));
+            }
         }
         renames::explain(renames, &text, to).then_some(statements)
     }

@@ -59,6 +59,26 @@ fn older_rows_have_the_converted_default() {
     );
 }
 
+/// SQLite 3.40 would read other values from the older rows of a copy.
+#[test]
+fn an_ambiguous_default_is_assigned() {
+    let mut replicated = Replicated::new(4096);
+    replicated.run("CREATE TABLE t(a)");
+    replicated.run("INSERT INTO t VALUES (1)");
+    replicated.events();
+    for (name, definition, value) in [
+        ("b", "DEFAULT 1.0", "1.0"),
+        ("c", "TEXT DEFAULT 1.50", "'1.5'"),
+        ("d", "TEXT DEFAULT -0.0", "'0.0'"),
+        ("e", "TEXT DEFAULT true", "'1'"),
+    ] {
+        let add = format!("ALTER TABLE \"t\" ADD COLUMN {name} {definition}");
+        replicated.run(&add);
+        let assign = format!("UPDATE \"t\" SET \"{name}\" = {value}");
+        assert_eq!(replicated.events(), [add, assign]);
+    }
+}
+
 /// Rows that predate a column have its default, whether or not they were written since.
 #[test]
 fn columns_come_and_go() {

@@ -43,8 +43,9 @@ pub(super) fn add(editor: &Editor<'_>, column: &ColumnDefinition, text: &str) ->
             "this default is not supported for existing rows, which would get another value than new rows; write the exact number or string",
         );
     }
-    // Nodes of earlier releases would read a wrong value from a record that lacks the column.
-    match has_default(&|value| !constant_defaults::is_plain(value)) {
+    // The engine, or some versions of SQLite, would read a wrong value from a record that lacks the column.
+    let is_ambiguous = constant_defaults::ambiguous(added).is_some();
+    match is_ambiguous || has_default(&|value| !constant_defaults::is_plain(value)) {
         true => table_rows::rewrite(editor, &text)?,
         false => editor.store_table(&text)?,
     }
