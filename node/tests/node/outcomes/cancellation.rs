@@ -456,10 +456,6 @@ async fn run_on(driver: &mut Driver, sql: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_of_a_driver() {
     on_each_route(async |fixture| {
-        // Every server that has RUN reports its state.
-        if fixture.route == Route::Unreported {
-            return;
-        }
         create_ledger(fixture).await;
         let db = fixture.client().await;
         let lease = db.lease("driver", Duration::from_secs(600)).await.unwrap();
@@ -468,7 +464,13 @@ async fn calls_of_a_driver() {
             it.0.client().driver().await?.close().await;
             run_on(&mut it.0, RETURNING).await?;
             run_on(&mut it.0, ROWS).await?;
-            it.0.describe(ROWS).await?;
+            it.0.client().shell_driver().await?.session().await?;
+            it.0.client().stale(Staleness::Unlimited).shell_driver().await?;
+            match it.0.describe(ROWS).await {
+                // A server without reports is taken for dqlite.
+                Err(Error::Misuse(reason)) if reason.contains("dqlite") => {}
+                described => drop(described?),
+            };
             {
                 run_on(&mut it.0, "BEGIN IMMEDIATE").await?;
                 it.1.fence_driver(&mut it.0).await?;
