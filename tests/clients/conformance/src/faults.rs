@@ -9,7 +9,7 @@ use crate::load::{Load, NODES, Operation};
 /// The number of writes that must be acknowledged while one node is down.
 const WRITES_DURING: usize = 10;
 /// The number of writes of each client that must be acknowledged between two faults.
-const WRITES_BETWEEN: usize = 4;
+const WRITES_BETWEEN: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
