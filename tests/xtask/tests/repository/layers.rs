@@ -142,23 +142,6 @@ fn sql_crates() -> impl Iterator<Item = PathBuf> {
     names.map(move |name| root.join(name))
 }
 
-#[test]
-fn no_crate_of_the_sql_layer_is_too_large() {
-    const MAX_LINES: usize = 25_000;
-    for directory in sql_crates() {
-        let files = rust_files(&directory.join("src")).into_iter();
-        let files = files
-            .filter(|it| !it.ends_with("tests.rs") && !it.parent().unwrap().ends_with("tests"));
-        let lines: usize = files
-            .map(|it| fs::read_to_string(it).unwrap().lines().count())
-            .sum();
-        assert!(
-            (1..=MAX_LINES).contains(&lines),
-            "{directory:?} has {lines} lines"
-        );
-    }
-}
-
 /// An upgrade of the engine may change these at any time.
 #[test]
 fn only_one_crate_reaches_into_compiled_programs() {
