@@ -28,8 +28,7 @@
 //!
 //! The window starts at one chunk, grows by one per acknowledged chunk, and returns to one on retransmission. An
 //! unresponsive peer therefore receives an occasional chunk, not a full window. The leader's options limit the window
-//! in chunks and bytes. The follower applies its own limits to its pending writes and drops chunks beyond them. The
-//! same rules interoperate with older leaders and followers that transfer one chunk at a time.
+//! in chunks and bytes. The follower applies its own limits to its pending writes and drops chunks beyond them.
 //!
 //! # Unresponsive peers
 //!

@@ -105,20 +105,17 @@ tests:
           - {labels: '{alertname="FerroliteClusterDown", cluster="never"}', value: 1}
           - {labels: '{alertname="FerroliteClusterDown", cluster="gone"}', value: 1}
 
-  - name: a stopped backup, also under a leader of an earlier release, and a missing setting
+  - name: a stopped backup, and a missing setting
     interval: 1m
     input_series:
       - {series: 'ferrolite_backup_stopped{job="ferrolite", cluster="new", instance="a"}', values: '1x10'}
       - {series: 'ferrolite_setting_missing{job="ferrolite", cluster="new", instance="a", setting="backup"}', values: '1x10'}
-      - {series: 'ferrolite_is_leader{job="ferrolite", cluster="old", instance="b"}', values: '1x10'}
-      - {series: 'ferrolite_backup_behind_seconds{job="ferrolite", cluster="old", instance="c"}', values: '0x10'}
       - {series: 'ferrolite_is_leader{job="ferrolite", cluster="without", instance="d"}', values: '1x10'}
     promql_expr_test:
       - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="FerroliteBackupStopped", cluster="new"}', value: 1}
-          - {labels: '{alertname="FerroliteBackupStopped", cluster="old"}', value: 1}
           - {labels: '{alertname="FerroliteSettingMissing", cluster="new"}', value: 1}
 
   - name: a fork is reported for an hour, also before the first scrape or with a failover; a failover alone is none

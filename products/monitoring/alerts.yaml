@@ -154,13 +154,7 @@ groups:
           description: "Check the job that exports the databases. Set this rule's threshold slightly above the job's interval."
 
       - alert: FerroliteBackupStopped
-        # A leader of an earlier release has no backup metrics if it runs without --backup.
-        expr: |
-          max by (job, cluster) (ferrolite_backup_stopped) == 1
-            or (
-              max by (job, cluster) (ferrolite_is_leader == 1 unless on (job, instance) ferrolite_backup_behind_seconds)
-                and on (job, cluster) ferrolite_backup_behind_seconds
-            )
+        expr: max by (job, cluster) (ferrolite_backup_stopped) == 1
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -9,8 +9,7 @@ use crate::entry::NodeId;
 use crate::message::{AppendOutcome, Body};
 use crate::raft::Raft;
 
-/// The sequence number of a keepalive: an append response that acknowledges nothing. No append has this number, so
-/// leaders of earlier versions also take it as contact only.
+/// The sequence number of a keepalive: an append response that acknowledges nothing. No append has this number.
 pub(crate) const KEEPALIVE_SEQ: u64 = 0;
 
 impl Raft {

@@ -88,8 +88,7 @@ impl ChangesOptions {
 pub struct ChangeEvent {
     /// The position in the feed. Store the [`full_position`](Self::full_position) to resume after this change.
     pub position: Position,
-    /// The history of the position, or `None` if the stream reports bare positions: it started at one, or the server runs with
-    /// `--change-positions index`.
+    /// The history of the position, or `None` if the stream started at a bare position.
     pub history: Option<History>,
     /// The commit time on the leader's clock, in microseconds since the Unix epoch.
     pub time: u64,
@@ -139,8 +138,6 @@ pub struct ChangeStream {
     connection: Option<Connection>,
     /// Whether the histories are hidden from the caller, because the stream began without one.
     is_bare: bool,
-    /// Whether the server of the last message is configured to report no histories.
-    is_index_only: bool,
     /// Changes that were received but not yet returned.
     ready: VecDeque<ChangeEvent>,
     has_ended: bool,
@@ -175,7 +172,6 @@ impl Client {
         let mut stream = ChangeStream {
             pool: Arc::clone(&self.pool),
             is_bare: matches!(options.from, ChangesFrom::After(_)) && options.history.is_none(),
-            is_index_only: false,
             options,
             position: None,
             connection: None,
@@ -212,12 +208,6 @@ impl ChangeStream {
             true => full.position.into(),
             false => full,
         })
-    }
-
-    /// Whether the server runs with `--change-positions index`.
-    #[must_use]
-    pub fn is_index_only(&self) -> bool {
-        self.is_index_only
     }
 
     /// Returns the next change, or `None` if the stream has [ended](ChangesOptions::until_now). This method is cancel
@@ -295,7 +285,6 @@ impl ChangeStream {
         let history = History::take(&mut changes).map_err(Error::Encode)?;
         let some = Changes::decode(&changes).map_err(Error::Encode)?;
         self.is_bare |= self.position.is_none() && history.is_none();
-        self.is_index_only = history.is_none();
         let position = some.position();
         if some.changes.is_empty() && self.position() < Some(position) {
             self.position = Some(FullPosition { position, history });
@@ -334,7 +323,6 @@ impl Stream for ChangeStream {
                     pending: None,
                     position: this.position,
                     is_bare: this.is_bare,
-                    is_index_only: this.is_index_only,
                     has_ended: false,
                     has_failed: false,
                 };

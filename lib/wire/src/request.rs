@@ -243,7 +243,7 @@ pub enum Request {
     },
     /// Lists the databases. The response is [`Response::Databases`](crate::Response::Databases).
     Databases,
-    /// Lists the databases on any node, possibly with a stale result. Older releases treat it as [`Self::Databases`].
+    /// Lists the databases on any node, possibly with a stale result.
     StaleDatabases,
     /// Deletes a database. The response is [`Response::Empty`](crate::Response::Empty), once the deletion is committed.
     DropDatabase {
@@ -266,7 +266,7 @@ pub enum Request {
         from: ChangesFrom,
         /// Whether the feed ends after the transactions committed so far.
         until_now: bool,
-        /// Whether the client accepts user names in the changes. Older clients do not.
+        /// Without this, a server of 0.3.0 omits the user names of the changes.
         with_users: bool,
         /// If not empty, only changes to these tables are reported.
         tables: Vec<String>,
@@ -309,8 +309,7 @@ pub enum Request {
         /// The parameters of each run in turn.
         params: Vec<Value>,
     },
-    /// Requests the node's statement statistics. The response is [`Response::Status`](crate::Response::Status), from an earlier release
-    /// with its status instead.
+    /// Requests the node's statement statistics. The response is [`Response::Status`](crate::Response::Status).
     Statements,
     /// Like [`Assign`](Self::Assign), even if no majority of the resulting voters is reachable.
     ForceAssign {

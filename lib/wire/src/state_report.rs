@@ -1,6 +1,6 @@
 //! State reports, which tell a client whether its connection is inside a transaction.
 //!
-//! A client enables them with an OPEN request whose flags are [`OPEN_FLAGS`]. dqlite and older releases ignore the flags
+//! A client enables them with an OPEN request whose flags are [`OPEN_FLAGS`]. dqlite ignores the flags
 //! and send no report, and a client that does not ask receives none. From then on, a [`StateReport`] precedes every
 //! FAILURE, and every other response except ROWS, EXPORT_PAGES, CHANGES and a PART that is not the last. A report is not a response.
 

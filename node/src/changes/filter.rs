@@ -16,8 +16,6 @@ pub(crate) struct Filter {
     tables: Vec<String>,
     /// `COLUMN` of any table, or `TABLE.COLUMN`.
     columns: Vec<String>,
-    /// The subscriber runs an earlier release and would treat the user name as corruption.
-    without_users: bool,
     /// A cache for the most recent table.
     table: Option<(Arc<ChangedTable>, Selection)>,
 }
@@ -51,27 +49,16 @@ impl Filter {
         Self {
             tables,
             columns,
-            without_users: false,
             table: None,
         }
     }
 
-    /// Also removes user names, for a subscriber that cannot decode them.
-    pub(crate) fn without_users(mut self) -> Self {
-        self.without_users = true;
-        self
-    }
-
     /// Filters encoded changes. Returns `None` if nothing is left.
     pub(crate) fn apply(&mut self, changes: Bytes) -> Result<Option<Bytes>, Failure> {
-        let wants_all = self.tables.is_empty() && self.columns.is_empty();
-        if wants_all && !self.without_users {
+        if self.tables.is_empty() && self.columns.is_empty() {
             return Ok(Some(changes));
         }
         let mut changes = Changes::decode(&changes)?;
-        if self.without_users {
-            changes.user = None;
-        }
         let mut wanted = Vec::with_capacity(changes.changes.len());
         for (number, change) in std::mem::take(&mut changes.changes) {
             let change = match change {
@@ -239,16 +226,6 @@ mod tests {
         assert_eq!(told(&[], &["A"]), [(2, 1), (3, 1)]);
         assert_eq!(told(&[], &["t.b", "u.a"]), [(1, 1), (3, 1)]);
         assert_eq!(told(&["u"], &["t.a"]), []);
-
-        // A client of an earlier release receives the format of that release.
-        let decoded = Changes::decode(&all).unwrap();
-        let nobody = Changes {
-            user: None,
-            ..decoded
-        };
-        let mut filter = Filter::default().without_users();
-        let told = filter.apply(all).unwrap().unwrap();
-        assert_eq!(told, nobody.encode().unwrap());
     }
 
     /// A table brings its shadow tables along, and does not silently gain or lose rows by a rename.

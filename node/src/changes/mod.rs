@@ -84,7 +84,6 @@ pub(crate) struct Feed {
 pub(crate) struct Batch {
     /// The encoded [`Changes`].
     pub(crate) changes: Bytes,
-    /// None from a node of an earlier release.
     pub(crate) history: Option<History>,
 }
 

@@ -36,9 +36,9 @@ impl Connection {
             name,
             from,
             until_now,
-            with_users,
             tables,
             columns,
+            ..
         } = request
         else {
             return Err(Failure::engine_failed());
@@ -51,10 +51,7 @@ impl Connection {
             name: name.clone(),
             from,
             until_now,
-            filter: match with_users {
-                true => filter,
-                false => filter.without_users(),
-            },
+            filter,
         };
         let handle = self.context.handle.clone();
         let mut feed = Feed::begin(&handle, subscription).await?;

@@ -5,8 +5,7 @@
 //! log is dropped immediately, and if that is not enough, the disk counts as full.
 //!
 //! The other nodes must know, so that leadership goes to one that can write. A node signals the condition with an
-//! election weight of [`UNHEALTHY_WEIGHT`] or more, which is part of every heartbeat response. Older versions do not send such a
-//! weight, but they understand it and transfer leadership to another node if there is one.
+//! election weight of [`UNHEALTHY_WEIGHT`] or more, which is part of every heartbeat response.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;

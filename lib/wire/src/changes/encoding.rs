@@ -20,7 +20,7 @@ struct StoredChanges<'a> {
     tables: Vec<StoredTable<'a>>,
     /// Each with its number.
     changes: Vec<(u64, StoredOperation<'a>)>,
-    // The user name may follow. Older clients do not accept it.
+    // The user name may follow.
 }
 
 #[derive(Serialize, Deserialize)]

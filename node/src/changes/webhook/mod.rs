@@ -28,7 +28,6 @@ use self::payload::{Message, Sender};
 use self::source::{Source, Sources};
 use super::resume::position_after;
 use super::{Batch, first, follow};
-use crate::journal::history::UNKNOWN;
 use crate::peers::Peering;
 use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
@@ -276,8 +275,7 @@ impl Deliverer<'_> {
     /// Adds changes to the messages, and posts the complete messages once there are enough.
     async fn gather(&mut self, messages: &mut Vec<Message>, batch: &Batch) -> Result<(), Failure> {
         let some = Changes::decode(&batch.changes)?;
-        // A node of an earlier release reports no history, but is a member of this cluster.
-        let history = batch.history.or(Some(self.handle.journal.history(UNKNOWN)));
+        let history = batch.history;
         if some.changes.is_empty() {
             let position = some.position();
             if messages.is_empty() && position > self.position.position {

@@ -1,7 +1,7 @@
 //! The delivered position of each receiver, stored in a replicated database for the next leader.
 //!
-//! Earlier releases read and write only `posted`, and would restart at the present if it held a full position. So that table keeps
-//! the bare one. The full position in `delivered` counts only while both agree.
+//! A leader of 0.3.0 needs the bare position in `posted`, and data of earlier releases has no other.
+//! The full position in `delivered` counts only while both agree.
 
 use ferrolite_wire::Value;
 use ferrolite_wire::changes::FullPosition;

@@ -154,7 +154,7 @@ async fn follow(client: &Client, args: &ChangesArgs) -> Result<()> {
         );
         eprintln!("{}", cell::escape_controls(warning.into(), false));
     }
-    let mut script = Script::new(changes.is_index_only());
+    let mut script = Script::default();
     loop {
         let event = match changes.next().await {
             Ok(Some(event)) => event,

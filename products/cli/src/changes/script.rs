@@ -5,22 +5,13 @@ use ferrolite_client::changes::{Change, FullPosition, Position};
 use super::statement;
 
 /// The state of the SQL script that is being written.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Script {
     /// The last change of the open transaction.
     open: Option<FullPosition>,
-    /// The script has no comments with positions, as in release 751bbc5.
-    omits_positions: bool,
 }
 
 impl Script {
-    pub(super) fn new(omits_positions: bool) -> Self {
-        Self {
-            open: None,
-            omits_positions,
-        }
-    }
-
     /// The lines for the next change.
     pub(super) fn add(&mut self, position: FullPosition, change: &Change) -> String {
         let mut lines = Vec::new();
@@ -44,10 +35,7 @@ impl Script {
     /// The lines that commit the open transaction, if there is one.
     pub(super) fn end(&mut self) -> Option<String> {
         let position = self.open.take()?;
-        Some(match self.omits_positions {
-            true => "COMMIT;".to_owned(),
-            false => format!("COMMIT;\n-- position {position}"),
-        })
+        Some(format!("COMMIT;\n-- position {position}"))
     }
 }
 
@@ -65,7 +53,7 @@ mod tests {
             statement: "X".to_owned(),
             ..Definition::default()
         });
-        let mut script = Script::new(false);
+        let mut script = Script::default();
         let mut add = |position: &str| script.add(position.parse().unwrap(), &change);
         assert_eq!(add("5-1"), "BEGIN;\nX;");
         assert_eq!(add("5"), "X;\nCOMMIT;\n-- position 5");

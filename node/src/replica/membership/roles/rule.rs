@@ -348,11 +348,7 @@ mod tests {
         assert_eq!(rule(&new), NOTHING, "it may be gone again in a moment");
         new[3].is_steady = true;
         new[2].domain = None;
-        assert_eq!(
-            rule(&new),
-            NOTHING,
-            "a node of an older version has not said"
-        );
+        assert_eq!(rule(&new), NOTHING, "a node has not announced its domain");
     }
 
     /// Among equal candidates the lower weight wins, but weight alone causes no swap.

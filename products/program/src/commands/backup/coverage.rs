@@ -112,7 +112,7 @@ impl Leader {
         through.filter(|_| self.is("/backup/ships") && self.is("/backup/complete"))
     }
 
-    /// Why the backup has stopped. Earlier releases only report errors.
+    /// Why the backup has stopped.
     fn stop(&self) -> Option<&str> {
         if self.text("/backup/place").is_none() {
             return Some("the leader runs without --backup");
