@@ -75,15 +75,15 @@ fn a_nested_date_function_of_a_key_may_not_read_the_clock() {
 #[test]
 fn entries_of_a_default_that_was_not_converted_are_rebuilt() {
     for (old, new, key, condition) in [
-        ("BLOB DEFAULT 5.0", "INT DEFAULT 5.0", "b / 2", "b / 2 = 2"),
+        ("REAL DEFAULT 5.0", "INT DEFAULT 5.0", "b / 2", "b / 2 = 2"),
         (
-            "BLOB DEFAULT 5.0",
+            "REAL DEFAULT 5.0",
             "INT DEFAULT 5.0",
             "b",
             "b = 5 AND b / 2 = 2",
         ),
         (
-            "BLOB DEFAULT 5.0",
+            "REAL DEFAULT 5.0",
             "INT DEFAULT 5.0",
             "a, b",
             "a > 0 AND b / 2 = 2",
