@@ -111,7 +111,8 @@ impl Raft {
     }
 
     /// Returns when the leader's lease expires, in milliseconds on this node's clock, or 0 if there is no lease. Until
-    /// then no other node can be elected, so committed state may be read without contacting a quorum.
+    /// then no other node can be elected, so committed state may be read without contacting a quorum. The only voter
+    /// needs no clock for that, so its lease does not expire, even if leases are disabled.
     ///
     /// The lease is revoked when the leader steps down or starts a transfer. A caller that relies on it must check it
     /// for every read, and must observe any change before sending the messages produced by the same event.
@@ -120,6 +121,9 @@ impl Raft {
         let released = self.reads.lease_forfeited || self.transfer.is_some();
         if self.state != State::Leader || !self.has_committed_in_term() || released {
             return 0;
+        }
+        if self.configurations.current().is_only_voter(self.options.id) {
+            return u64::MAX;
         }
         match (self.options.lease_ms(), self.reads.confirmed_at) {
             (Some(lease_ms), Some(at)) => at.saturating_add(lease_ms),

@@ -57,7 +57,7 @@ pub struct Options {
     /// Whether reads are served under a leader lease: without contacting other nodes, as long as no other leader can
     /// have been elected. This assumes that the rates of the voters' monotonic clocks differ by at most 1%, and that no
     /// clock stops (as in some paused virtual machines) for more than half a heartbeat. If off, a quorum confirms
-    /// leadership once for each batch of concurrent reads. Default: on.
+    /// leadership once for each batch of concurrent reads. Default: off.
     pub read_lease: bool,
     /// A database that a follower has open for stale reads is closed after this long without a read. Default: 30 s.
     pub stale_idle: Duration,
@@ -168,7 +168,7 @@ impl Default for Options {
             busy_timeout: Duration::from_secs(5),
             idle_transaction: Duration::from_secs(60),
             idle_writer: Duration::from_secs(10),
-            read_lease: true,
+            read_lease: false,
             stale_idle: Duration::from_secs(30),
             memory_bytes: None,
             is_whole_process: false,

@@ -56,7 +56,7 @@ async fn every_role() {
 /// A leader without a quorum does not report that a database is missing, because a successor may have created it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_database_is_confirmed() {
-    let mut cluster = Cluster::with_options(3, &["--no-read-lease"]).await;
+    let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let address = cluster.node(leader).address.clone();
     let mut connection = RawConnection::open(&address).await;

@@ -149,7 +149,6 @@ async fn a_stalled_inline_write_does_not_silence_a_follower() {
     let options = Options {
         latency: Duration::from_millis(100),
         network_threads: 2,
-        read_lease: false,
         ..Options::default()
     };
     let builder = |id| builder(id, &directory).options(options.clone());

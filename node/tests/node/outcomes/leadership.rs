@@ -11,7 +11,6 @@ use crate::support::{client, three};
 async fn a_write_transaction_that_only_read_needs_a_majority() {
     let root = tempfile::tempdir().unwrap();
     let mut options = Options::default();
-    options.read_lease = false;
     (options.idle_writer, options.idle_transaction) = (NEVER, NEVER);
     let nodes = three(|id| {
         Node::builder(id, "127.0.0.1:0", root.path().join(id.to_string())).options(options.clone())

@@ -139,8 +139,12 @@ pub(crate) struct ServeArgs {
     /// the transaction rolled back. 0 disables it
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     idle_writer_ms: u64,
-    /// Confirm reads with a quorum instead of using a clock-based leader lease
+    /// Serve reads under a leader lease, without a round trip to a quorum. Use it only if no machine's clock can stand still, as that
+    /// of a paused virtual machine does
     #[arg(long)]
+    read_lease: bool,
+    /// Confirm reads with a quorum, which is the default
+    #[arg(long, conflicts_with = "read_lease")]
     no_read_lease: bool,
     /// Idle time after which the node closes a database that no client uses, in milliseconds
     #[arg(long, value_name = "N", default_value_t = 30_000)]
@@ -308,7 +312,7 @@ impl ServeArgs {
         options.busy_timeout = Duration::from_millis(self.busy_timeout_ms);
         options.idle_transaction = Duration::from_millis(self.idle_transaction_ms);
         options.idle_writer = Duration::from_millis(self.idle_writer_ms);
-        options.read_lease = !self.no_read_lease;
+        options.read_lease = self.read_lease && !self.no_read_lease;
         options.stale_idle = Duration::from_millis(self.stale_idle_ms);
         options.memory_bytes = self.memory_mib.map(|mib| mib << 20);
         if let Some(mib) = self.cache_mib {

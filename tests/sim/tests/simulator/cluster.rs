@@ -3,8 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,12 +25,14 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
 type Frame = (u64, u64, Bytes);
 
+/// Its start, and the time at which it has stopped.
 #[derive(Debug)]
-struct Clock(Instant);
+struct Clock(Instant, OnceLock<Instant>);
 
 impl SimClock for Clock {
     fn now_ms(&self) -> u64 {
-        u64::try_from(self.0.elapsed().as_millis()).unwrap()
+        let now = self.1.get().copied().unwrap_or_else(Instant::now);
+        u64::try_from((now - self.0).as_millis()).unwrap()
     }
 }
 
@@ -47,6 +49,7 @@ pub(crate) struct Machine {
     pub(crate) node: Rc<SimNode>,
     /// Distinguishes this run of the node from all others.
     life: u64,
+    clock: Arc<Clock>,
     tasks: [JoinHandle<()>; 4],
     pub(crate) disk: FaultBackend,
     capacity: Arc<AtomicU64>,
@@ -60,6 +63,7 @@ pub(crate) struct Machine {
 impl Machine {
     fn start(id: u64, life: u64, disk: FaultBackend, cluster: &Cluster) -> Self {
         let capacity = Arc::new(AtomicU64::new(DEFAULT_CAPACITY));
+        let clock = Arc::new(Clock(Instant::now(), OnceLock::new()));
         let node = SimNode::start(Setup {
             id,
             address: format!("node-{id}"),
@@ -67,7 +71,7 @@ impl Machine {
             disk: disk.clone(),
             capacity: Arc::clone(&capacity),
             life,
-            clock: Arc::new(Clock(Instant::now())),
+            clock: Arc::clone(&clock) as Arc<dyn SimClock>,
             seed: life,
             network: Box::new(Wire(id, cluster.wires.clone())),
             bucket: None,
@@ -93,6 +97,7 @@ impl Machine {
         Self {
             node,
             life,
+            clock,
             tasks,
             disk,
             capacity,
@@ -100,6 +105,11 @@ impl Machine {
             latency,
             checkpoint_latency,
         }
+    }
+
+    /// Stops the monotonic clock, as a hypervisor does during a pause.
+    pub(crate) fn stop_clock(&self) {
+        self.clock.1.get_or_init(Instant::now);
     }
 
     /// Fills the disk until only `left` bytes are free.
