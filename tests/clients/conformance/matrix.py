@@ -180,9 +180,9 @@ BOTH = (statement, transaction)
 CARELESS = (repeated_commit, ignored_errors, shared_connection)
 ERROR = (NO_EFFECT, UNKNOWN)
 ANY = (*ERROR, SUCCESS)
-# Our clients, and the follower or proxy of an HTTP or WebSocket client, ask the next leader.
-RESOLVED = dict.fromkeys(("resolves", "rqlite", "libsql-http", "proxy-http", "drizzle", "kysely",
-                          "libsql-ws", "proxy-ws", "libsql-client", "django"), SUCCESS)
+# Our clients, and the follower or proxy of an HTTP or WebSocket client, ask the next leader. Python's WebSocket clients may
+# reach their own timeout of 5 s first.
+RESOLVED = dict.fromkeys(("resolves", "rqlite", "libsql-http", "proxy-http", "drizzle", "kysely", "libsql-ws", "proxy-ws"), SUCCESS)
 # An rqlite transaction is one request, which the next leader runs.
 LOST = {"rqlite": SUCCESS, "resolves": NO_EFFECT}
 ROWS = [
