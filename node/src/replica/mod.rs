@@ -258,7 +258,10 @@ mod tests {
     #[test]
     fn the_lease_allows_the_documented_clock_error() {
         let directory = tempfile::tempdir().unwrap();
-        let mut options = Options::default();
+        let mut options = Options {
+            read_lease: true,
+            ..Options::default()
+        };
         let store = open_for_test(directory.path(), &options);
         for (latency_ms, jump_ms) in [(10, 50), (200, 1000)] {
             options.latency = std::time::Duration::from_millis(latency_ms);
