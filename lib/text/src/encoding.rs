@@ -76,8 +76,20 @@ fn unmarked_utf16(start: &[u8]) -> Option<&'static Encoding> {
         let ends = units.clone().filter(|unit| *unit == u16::from(*end));
         4 * ends.count() > start.iter().filter(|byte| *byte == end).count()
     };
-    let is_text = is_ascii(&units.clone().next()?) || b"\n\r".iter().any(ends_lines);
+    let is_text = is_ascii(&units.clone().next()?)
+        || b"\n\r".iter().any(ends_lines) && !starts_with_ascii_line(start);
     (is_text && ascii >= pairs.len().min(2)).then_some(encoding)
+}
+
+/// Such a file is UTF-8, even if PowerShell's `>>` has appended UTF-16 to it.
+fn starts_with_ascii_line(start: &[u8]) -> bool {
+    let end = start
+        .iter()
+        .position(|it| !matches!(it, b' '..=b'~' | b'\t'));
+    matches!(
+        end.and_then(|at| start.split_at_checked(at)),
+        Some(([_, _, _, ..], [b'\n' | b'\r', 1.., ..]))
+    )
 }
 
 /// Decodes UTF-8 or UTF-16, removes byte order marks, and converts line endings to LF.
@@ -128,7 +140,14 @@ mod tests {
 
     #[test]
     fn utf16_needs_no_byte_order_mark() {
-        for text in ["a", "#上\nb", "名,市\n1,京", "一,二\r1,2\r", "上海\n不上\n"] {
+        for text in [
+            "a",
+            "#上\nb",
+            "名,市\n1,京",
+            "一,二\r1,2\r",
+            "上海\n不上\n",
+            "海海\n海上\n",
+        ] {
             let little = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
             let big = Vec::from_iter(text.encode_utf16().flat_map(u16::to_be_bytes));
             assert_eq!(detect(&little), (UTF_16LE, 0), "{text}");
@@ -140,6 +159,7 @@ mod tests {
             "a,b\nx\0,y\n1,2\n",
             "a\0,b\n1,2\n",
             "ab\nc\n\0\0\0\0\0",
+            "a=1\nb\0=\x002\0\n\0",
         ] {
             assert_eq!(detect(text.as_bytes()), (UTF_8, 0), "{text:?}");
         }
