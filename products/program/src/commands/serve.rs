@@ -141,10 +141,10 @@ pub(crate) struct ServeArgs {
     idle_writer_ms: u64,
     /// Serve reads under a leader lease, without a round trip to a quorum. Use it only if no machine's clock can stand still, as that
     /// of a paused virtual machine does
-    #[arg(long)]
+    #[arg(long, env = "FERROLITE_READ_LEASE")]
     read_lease: bool,
     /// Confirm reads with a quorum, which is the default
-    #[arg(long, conflicts_with = "read_lease")]
+    #[arg(long)]
     no_read_lease: bool,
     /// Idle time after which the node closes a database that no client uses, in milliseconds
     #[arg(long, value_name = "N", default_value_t = 30_000)]
