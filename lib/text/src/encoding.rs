@@ -88,7 +88,7 @@ fn starts_with_ascii_line(start: &[u8]) -> bool {
         .position(|it| !matches!(it, b' '..=b'~' | b'\t'));
     matches!(
         end.and_then(|at| start.split_at_checked(at)),
-        Some(([_, _, _, ..], [b'\n' | b'\r', 1.., ..]))
+        Some(([_, _, _, ..], [b'\n' | b'\r', 1..=0xff, ..]))
     )
 }
 
