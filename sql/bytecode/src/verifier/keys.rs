@@ -8,7 +8,7 @@
 //! | `RAISE(IGNORE)`, a returned row, or an error that the caller ignores | [`verify`] finds a test on each path, in all builds |
 //! | FAIL, which ends all programs at once | The session looks for orphans if the statement [may keep a violation](may_keep_violation) |
 //! | The session retries the statement without its checks | It looks for orphans in the [tables of that program](written_tables). If it must choose them before the compilation, they are [verified](verify_counted) in all builds |
-//! | An edit removes a check | The edit must [waive](waive) it. Tests and debug builds verify that |
+//! | An edit removes a check | The edit must [waive] it. Tests and debug builds verify that |
 
 use limbo_core::vdbe::insn::{Insn, Subprogram};
 use limbo_core::{LimboError, PreparedProgram};
