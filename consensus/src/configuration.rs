@@ -20,6 +20,7 @@ use core::fmt;
 use crate::codec::{DecodeError, Reader};
 use crate::entry::{Incarnation, NodeId};
 use crate::quorum::{self, VoteResult};
+use crate::records::Records;
 
 /// The role of a cluster member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -110,6 +111,10 @@ pub enum ConfigurationError {
     AddressTooLong(NodeId),
     /// A member of the outgoing set is not a voter.
     OutgoingNotVoter(NodeId),
+    /// The records exceed [`Records::MAX_TEXT_BYTES`] or [`Records::MAX_BYTES`].
+    RecordsTooLong,
+    /// There are records, but the cluster version is the first.
+    RecordsTooEarly,
 }
 
 impl fmt::Display for ConfigurationError {
@@ -127,6 +132,15 @@ impl fmt::Display for ConfigurationError {
                 )
             }
             Self::OutgoingNotVoter(id) => write!(f, "outgoing member {id} is not a voter"),
+            Self::RecordsTooLong => write!(
+                f,
+                "a record is longer than {} bytes, or all are longer than {}",
+                Records::MAX_TEXT_BYTES,
+                Records::MAX_BYTES
+            ),
+            Self::RecordsTooEarly => {
+                f.write_str("this change needs cluster version 2; upgrade all members first")
+            }
         }
     }
 }
@@ -151,6 +165,7 @@ pub struct Configuration {
     /// Sorted IDs of `outgoing`.
     outgoing_ids: Vec<NodeId>,
     cluster_version: u32,
+    records: Records,
 }
 
 impl Configuration {
@@ -207,6 +222,7 @@ impl Configuration {
             voter_ids,
             outgoing_ids,
             cluster_version: Self::FIRST_CLUSTER_VERSION,
+            records: Records::NONE,
         })
     }
 
@@ -219,6 +235,7 @@ impl Configuration {
             voter_ids: Vec::new(),
             outgoing_ids: Vec::new(),
             cluster_version: Self::FIRST_CLUSTER_VERSION,
+            records: Records::NONE,
         }
     }
 
@@ -252,6 +269,26 @@ impl Configuration {
     pub fn raised_to(mut self, version: u32) -> Self {
         self.cluster_version = self.cluster_version.max(version);
         self
+    }
+
+    /// Returns the application's records.
+    #[must_use]
+    pub const fn records(&self) -> &Records {
+        &self.records
+    }
+
+    /// Returns the configuration with these records in place of its own. Those whose owner is no member are dropped.
+    ///
+    /// # Errors
+    /// Returns a [`ConfigurationError`] if the records exceed a limit, or the cluster version is the first.
+    pub fn with_records(mut self, mut records: Records) -> Result<Self, ConfigurationError> {
+        records.retain(|owner, _| owner == Records::CLUSTER || self.member(owner).is_some());
+        records.check()?;
+        if records != Records::NONE && self.cluster_version == Self::FIRST_CLUSTER_VERSION {
+            return Err(ConfigurationError::RecordsTooEarly);
+        }
+        self.records = records;
+        Ok(self)
     }
 
     /// Returns the members, sorted by ID.
@@ -346,23 +383,27 @@ impl Configuration {
     pub fn transition_to(&self, mut members: Vec<Member>) -> Result<Self, ConfigurationError> {
         let rank = |id| self.join_order.iter().position(|known| *known == id);
         members.sort_by_cached_key(|member| rank(member.id).unwrap_or(usize::MAX));
-        let target = Self::in_join_order(members)?.raised_to(self.cluster_version);
+        let mut next = Self::in_join_order(members)?;
         let identity = |m: &Member| (m.id, m.incarnation);
         let before = voters(&self.members).map(identity);
-        if before.eq(voters(&target.members).map(identity)) {
-            return Ok(target);
+        if before.ne(voters(&next.members).map(identity)) {
+            let outgoing = voters(&self.members).cloned().collect();
+            next = Self::build(next.members_in_join_order().cloned().collect(), outgoing)?;
         }
-        let outgoing = voters(&self.members).cloned().collect();
-        let joint = Self::build(target.members_in_join_order().cloned().collect(), outgoing)?;
-        Ok(joint.raised_to(self.cluster_version))
+        next.raised_to(self.cluster_version)
+            .with_records(self.records.clone())
     }
 
     /// Returns the final configuration that follows a joint one: the same members, without outgoing voters.
     #[must_use]
     pub fn leave_joint(&self) -> Self {
+        let mut records = self.records.clone();
+        records
+            .retain(|owner, _| owner == Records::CLUSTER || find(&self.members, owner).is_some());
         Self {
             outgoing: Vec::new(),
             outgoing_ids: Vec::new(),
+            records,
             ..self.clone()
         }
     }
@@ -370,8 +411,9 @@ impl Configuration {
     /// Encodes the configuration as the payload of a [`Config`](crate::EntryKind::Config) entry.
     ///
     /// ```text
-    /// u8 version = 2, u32 members, members…, u32 outgoing, outgoing…, u32 cluster version
+    /// u8 version = 2, u32 members, members…, u32 outgoing, outgoing…, u32 cluster version, u32 records, records…
     /// member: u64 id, u8 role (0 voter, 1 standby, 2 spare), u64 incarnation, u16 length, address in UTF-8
+    /// record: u64 owner, u16 length, name in UTF-8, u16 length, value in UTF-8
     /// ```
     ///
     /// The members are in join order. The first cluster version is encoded as version 1, which ends after the outgoing voters.
@@ -394,6 +436,7 @@ impl Configuration {
         }
         if is_raised {
             out.put_u32_le(self.cluster_version);
+            self.records.encode(&mut out);
         }
         Bytes::from(out)
     }
@@ -408,16 +451,22 @@ impl Configuration {
         reader.version(if is_raised { Self::VERSION } else { 1 })?;
         let members = Self::decode_members(&mut reader)?;
         let outgoing = Self::decode_members(&mut reader)?;
-        let cluster_version = match is_raised {
-            true => reader.u32()?,
-            false => Self::FIRST_CLUSTER_VERSION,
+        let (cluster_version, records) = match is_raised {
+            true => (reader.u32()?, Records::decode(&mut reader)?),
+            false => (Self::FIRST_CLUSTER_VERSION, Records::NONE),
         };
         if is_raised && cluster_version <= Self::FIRST_CLUSTER_VERSION {
             return Err(DecodeError::Invalid("cluster version"));
         }
         reader.finish()?;
         let built = Self::build(members, outgoing).map_err(|_| DecodeError::Invalid("members"))?;
-        Ok(built.raised_to(cluster_version))
+        let built = built
+            .raised_to(cluster_version)
+            .with_records(records.clone());
+        built
+            .ok()
+            .filter(|it| it.records == records)
+            .ok_or(DecodeError::Invalid("records"))
     }
 
     fn decode_members(reader: &mut Reader) -> Result<Vec<Member>, DecodeError> {
@@ -440,8 +489,9 @@ impl Configuration {
 
 /// The serde representation of a configuration. Deserializing through it checks the invariants.
 ///
-/// A further field would make stored values unreadable in formats without field names. A raised cluster version is therefore
-/// the incarnation of a last outgoing voter with the ID 0, which no member has.
+/// A further field would make stored values unreadable in formats without field names. The cluster version and the records
+/// therefore follow the outgoing voters as entries with the ID 0, which no member has: first the version as an incarnation, then a
+/// name and a value for each record as addresses, with the owner as their incarnation.
 #[cfg(feature = "serde")]
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Parts {
@@ -454,8 +504,15 @@ impl From<Configuration> for Parts {
     fn from(configuration: Configuration) -> Self {
         let members = configuration.members_in_join_order().cloned().collect();
         let (mut outgoing, version) = (configuration.outgoing, configuration.cluster_version);
+        let mut push = |number, text| {
+            outgoing.push(Member::new(0, Role::Voter, text).with_incarnation(number))
+        };
         if version > Configuration::FIRST_CLUSTER_VERSION {
-            outgoing.push(Member::new(0, Role::Voter, "").with_incarnation(version.into()));
+            push(version.into(), "");
+        }
+        for (owner, name, value) in configuration.records.iter() {
+            push(owner, name);
+            push(owner, value);
         }
         Self { members, outgoing }
     }
@@ -465,11 +522,19 @@ impl From<Configuration> for Parts {
 impl TryFrom<Parts> for Configuration {
     type Error = ConfigurationError;
 
-    fn try_from(mut parts: Parts) -> Result<Self, ConfigurationError> {
-        let raised = parts.outgoing.pop_if(|last| last.id == 0);
-        let version = u32::try_from(raised.map_or(0, |it| it.incarnation));
+    fn try_from(parts: Parts) -> Result<Self, ConfigurationError> {
+        let (added, outgoing): (Vec<_>, _) = parts.outgoing.into_iter().partition(|it| it.id == 0);
+        let mut added = added.into_iter();
+        let version = u32::try_from(added.next().map_or(0, |it| it.incarnation));
         let version = version.map_err(|_| ConfigurationError::ZeroId)?;
-        Ok(Self::build(parts.members, parts.outgoing)?.raised_to(version))
+        let mut records = Records::NONE;
+        while let Some(name) = added.next() {
+            let value = added.next().ok_or(ConfigurationError::ZeroId)?;
+            records.set(name.incarnation, &name.address, Some(value.address));
+        }
+        Self::build(parts.members, outgoing)?
+            .raised_to(version)
+            .with_records(records)
     }
 }
 
@@ -521,4 +586,13 @@ pub enum Change {
     /// Raises the [cluster version](Configuration::cluster_version), unless it is that high already. Versions of this crate up
     /// to 0.3.0 cannot decode the result.
     RaiseClusterVersion(u32),
+    /// Sets or removes one of the [records](Configuration::records), which need a raised cluster version.
+    SetRecord {
+        /// A member's ID, or [`Records::CLUSTER`].
+        owner: NodeId,
+        /// The record's name.
+        name: String,
+        /// The new value, or `None` to remove the record.
+        value: Option<String>,
+    },
 }

@@ -23,6 +23,7 @@ use crate::entry::{Entry, EntryKind, Index, NodeId, Position};
 use crate::error::Error;
 use crate::message::Body;
 use crate::raft::Raft;
+use crate::records::Records;
 use crate::recovery::Recovered;
 use crate::replication::progress::Progress;
 
@@ -233,10 +234,12 @@ impl Raft {
         }
         let mut members = current.members().to_vec();
         let mut version = current.cluster_version();
+        let mut records = current.records().clone();
         for change in changes {
-            self.make_change(&mut members, &mut version, change)?;
+            self.make_change(&mut members, &mut version, &mut records, change)?;
         }
         let next = current.transition_to(members)?.raised_to(version);
+        let next = next.with_records(records)?;
         if &next == current {
             return Ok(self.log.position(index).unwrap_or(Position::new(index, 0)));
         }
@@ -247,10 +250,17 @@ impl Raft {
         &self,
         members: &mut Vec<Member>,
         version: &mut u32,
+        records: &mut Records,
         change: &Change,
     ) -> Result<(), Error> {
         match change {
             Change::RaiseClusterVersion(to) => *version = (*version).max(*to),
+            Change::SetRecord { owner, name, value } => {
+                if *owner != Records::CLUSTER {
+                    member_mut(members, *owner)?;
+                }
+                records.set(*owner, name, value.clone());
+            }
             Change::Add(member) => {
                 if member_mut(members, member.id).is_ok() {
                     return Err(Error::InvalidChange("the member already exists"));

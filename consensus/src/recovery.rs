@@ -10,12 +10,15 @@
 //!   with a *new cluster ID*. The old and new clusters reject each other's messages. Other survivors rejoin with empty
 //!   data directories.
 //! - [`force_members`]: the same, with additional non-voting members that have no data yet.
+//!
+//! A forced configuration keeps the cluster version, and the records of the cluster and the survivor, unless it has its own.
 
 use alloc::vec::Vec;
 
 use crate::configuration::{Configuration, Member, Role};
 use crate::entry::{ClusterId, Entry, EntryKind, HardState, Index, Position, Term, TermRun};
 use crate::error::Error;
+use crate::records::Records;
 
 /// The persistent state of a node, which the driver reads from storage at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -287,12 +290,24 @@ pub fn force_members(
     }
     let term = recovered.term().saturating_add(1);
     let index = recovered.last_index.saturating_add(1);
-    let known = recovered
-        .configuration
-        .iter()
-        .chain(&recovered.configurations);
-    let version = known.map(|(_, it)| it.cluster_version()).max();
-    let members = members.clone().raised_to(version.unwrap_or_default());
+    let last = recovered
+        .configurations
+        .last()
+        .or(recovered.configuration.as_ref());
+    let members = match last {
+        Some((_, last)) => {
+            let mut records = last.records().clone();
+            records.retain(|owner, _| owner == Records::CLUSTER || members.is_voter(owner));
+            for (owner, name, value) in members.records().iter() {
+                records.set(owner, name, Some(value.into()));
+            }
+            members
+                .clone()
+                .raised_to(last.cluster_version())
+                .with_records(records)?
+        }
+        None => members.clone(),
+    };
     let hard_state = HardState {
         term,
         vote: None,

@@ -158,7 +158,13 @@ fn messages() {
 fn persistent_state() {
     let configuration = golden("configuration", &joint().encode());
     assert_eq!(Configuration::decode(&configuration).unwrap(), joint());
-    let raised = joint().raised_to(0x0102_0304);
+    let mut records = ferrolite_consensus::Records::default();
+    records.set(0, "setting.voters", Some("5".into()));
+    records.set(joint().members()[0].id, "é", Some(String::new()));
+    let raised = joint()
+        .raised_to(0x0102_0304)
+        .with_records(records)
+        .unwrap();
     let configuration = golden("configuration-2", &raised.encode());
     assert_eq!(Configuration::decode(&configuration).unwrap(), raised);
     let state = HardState {

@@ -11,7 +11,11 @@ fn values_survive_serde() {
     fewer.remove(2);
     let joint = configuration.transition_to(fewer).unwrap();
     assert!(joint.is_joint());
+    let mut records = ferrolite_consensus::Records::default();
+    records.set(0, "a", Some("b".into()));
+    records.set(3, "", Some(String::new()));
     for value in [
+        joint.clone().raised_to(2).with_records(records).unwrap(),
         joint.clone(),
         joint.raised_to(2),
         configuration.raised_to(7),
