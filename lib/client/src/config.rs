@@ -79,7 +79,7 @@ impl Builder {
     /// reachable server is enough; the client discovers the others.
     pub fn servers<S: Into<String>>(mut self, servers: impl IntoIterator<Item = S>) -> Self {
         self.servers.extend(servers.into_iter().map(Into::into));
-        self.config.identity = Identity::new(self.servers.clone());
+        self.config.identity = Identity::default();
         self
     }
 

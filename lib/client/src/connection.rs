@@ -91,6 +91,8 @@ pub(crate) struct Connection {
     state: State,
     transaction: Tracker,
     pub(crate) tickets: Tickets,
+    /// The clusters that the server's [cluster](Self::cluster) has replaced.
+    pub(crate) predecessors: Vec<u64>,
     is_read_only: bool,
     /// The response to an abandoned [`Kind::Preparation`].
     late: Option<Box<Response>>,
@@ -496,6 +498,7 @@ impl Connection {
                     if let Some(horizon) = Horizon::decode(header, &body) =>
                 {
                     self.tickets.horizon = Some(horizon);
+                    self.predecessors.extend(Horizon::predecessors(&body));
                     continue;
                 }
                 Ok(Progress::Message(header, body)) => return Ok((header, body)),

@@ -24,7 +24,6 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::config::Config;
 use crate::connection::{Connection, unexpected};
 use crate::host::Host;
-use crate::identity::{Identity, Sightings};
 use crate::{Error, Result};
 
 /// The interval between probes of successive servers.
@@ -71,7 +70,6 @@ impl Backoff {
 #[derive(Debug)]
 pub(crate) struct Servers {
     list: Mutex<List>,
-    identity: Identity,
     /// The embedded node, which knows the members without a request.
     host: Option<Arc<dyn Host>>,
 }
@@ -90,7 +88,6 @@ impl Servers {
     pub(crate) fn new(seeds: Vec<String>, config: &Config) -> Self {
         Self {
             host: config.host.clone(),
-            identity: config.identity.clone(),
             list: Mutex::new(List {
                 seeds,
                 members: Vec::new(),
@@ -146,7 +143,6 @@ impl Servers {
     ) -> Result<Connection> {
         let started = Instant::now();
         let mut backoff = Backoff::new();
-        // The results of the last round, including partial results of a round that the deadline cut short.
         let mut attempts = Vec::new();
         loop {
             self.check_host()?;
@@ -154,12 +150,9 @@ impl Servers {
             let left = deadline.saturating_duration_since(Instant::now());
             let search_aliases = started.elapsed() > ALIAS_SEARCH_DELAY;
             let found = timeout(left, self.probe_all(config, search_aliases, &mut results)).await;
-            if !results.attempts.is_empty() {
-                attempts = results.attempts;
-            }
+            results.report(&mut attempts, found.is_ok());
             match found {
                 Ok(Some(mut connection)) => {
-                    self.identity.found(&connection, &results.sightings, true);
                     if !self.leads(connection.address()) {
                         return Ok(connection);
                     }
@@ -170,7 +163,7 @@ impl Servers {
                 }
                 Ok(None) => match results.denied {
                     Some(denied) if !results.may_succeed_later => return Err(denied),
-                    _ => self.identity.missed(&results.sightings),
+                    _ => {}
                 },
                 Err(_) => {
                     attempts.push("the deadline passed before all servers had answered".to_owned())
@@ -249,6 +242,7 @@ impl Servers {
     ) -> Result<Connection> {
         let started = Instant::now();
         let mut backoff = Backoff::new();
+        let mut attempts = Vec::new();
         loop {
             self.check_host()?;
             let mut servers = self.addresses();
@@ -265,11 +259,9 @@ impl Servers {
             let is_left = !round.is_empty();
             let asked = self.probe_readers(config, round, preferred.as_deref(), &mut results);
             let found = timeout(left, asked).await;
-            if matches!(found, Ok(None)) && tried.is_empty() {
-                self.identity.missed(&results.sightings);
-            }
+            results.report(&mut attempts, found.is_ok());
             if let Ok(Some(mut connection)) = found {
-                self.identity.found(&connection, &results.sightings, false);
+                config.identity.keep(&connection);
                 let knows_members = !self.list.lock().members.is_empty();
                 if knows_members || self.refresh(&mut connection).await.is_ok() {
                     return Ok(connection);
@@ -283,7 +275,7 @@ impl Servers {
             if !is_left || !backoff.pause(deadline).await {
                 return Err(Error::NoServer {
                     waited: started.elapsed(),
-                    attempts: results.attempts,
+                    attempts,
                 });
             }
         }
@@ -328,13 +320,8 @@ impl Servers {
         match connection.ask(&request).await? {
             Response::Nodes { mut nodes, .. } => {
                 nodes.sort_by_key(|node| node.role);
-                let members: Vec<_> = nodes
-                    .into_iter()
-                    .map(|node| node.address)
-                    .take(MAX_SERVERS)
-                    .collect();
-                self.identity.set_members(members.clone());
-                self.list.lock().members = members;
+                let members = nodes.into_iter().map(|node| node.address);
+                self.list.lock().members = members.take(MAX_SERVERS).collect();
                 Ok(())
             }
             Response::Failure { .. } => Ok(()),
@@ -352,24 +339,24 @@ struct RoundResults {
     denied: Option<Error>,
     /// Whether another server may accept the client in a later round.
     may_succeed_later: bool,
-    sightings: Sightings,
 }
 
 impl RoundResults {
     /// Records a probe that has ended. Returns its connection and leader, unless it has failed.
     fn examine(&mut self, joined: Result<Probe, JoinError>) -> Option<(Connection, String)> {
         match joined {
-            Ok((_, Ok((connection, leader)))) => {
-                self.sightings.note(Ok(&connection));
-                return Some((connection, leader));
-            }
-            Ok((address, Err(error))) => {
-                self.sightings.note(Err(&error));
-                self.failed(&address, error);
-            }
+            Ok((_, Ok(answer))) => return Some(answer),
+            Ok((address, Err(error))) => self.failed(&address, error),
             Err(error) => self.answered(format!("a probe failed: {error}")),
         }
         None
+    }
+
+    /// Replaces the lines of the previous round. A round that the deadline has cut short may have missed the server with the remedy.
+    fn report(&mut self, attempts: &mut Vec<String>, is_complete: bool) {
+        if attempts.is_empty() || (is_complete && !self.attempts.is_empty()) {
+            *attempts = std::mem::take(&mut self.attempts);
+        }
     }
 
     fn answered(&mut self, what: String) {
@@ -421,7 +408,7 @@ async fn probe(address: String, delay: Duration, config: Config) -> Probe {
     let ask = async {
         let mut connection = Connection::open(&address, &config).await?;
         let leader = connection.leader().await?;
-        config.identity.check(&connection)?;
+        config.identity.check(&connection, &leader)?;
         Ok((connection, leader))
     };
     let asked = timeout(config.connect_timeout, ask)

@@ -150,7 +150,8 @@ impl Pool {
     /// Discards the outstanding responses of an idle session, and returns whether it can be used.
     async fn is_ready(&self, session: &mut Session) -> bool {
         let connection = &mut session.connection;
-        connection.drain().await.is_ok()
+        !self.config.identity.has_left(connection)
+            && connection.drain().await.is_ok()
             && connection.transaction() == TransactionState::Idle
             && connection.is_alive(self.config.connect_timeout).await
     }

@@ -49,10 +49,25 @@ fn put_header(words: u32, out: &mut BytesMut) {
 }
 
 impl Horizon {
-    /// Appends the message.
-    pub fn encode(self, out: &mut BytesMut) {
-        put_header(3, out);
+    /// Returns what horizons have in place of this cluster ID, which clients must not learn without a login. An identity maps to itself.
+    #[must_use]
+    pub fn identity(cluster: u128) -> u64 {
+        u64::try_from((cluster >> 64) ^ (cluster & u128::from(u64::MAX))).unwrap_or(0)
+    }
+
+    /// Appends the message, with the identities of the clusters that this one has replaced.
+    pub fn encode(self, predecessors: &[u64], out: &mut BytesMut) {
+        put_header(
+            u32::try_from(3 + predecessors.len()).unwrap_or(u32::MAX),
+            out,
+        );
         self.put(out);
+        put_words(out, predecessors);
+    }
+
+    /// Returns the predecessors in the body of a horizon's message.
+    pub fn predecessors(mut body: &[u8]) -> impl Iterator<Item = u64> {
+        std::iter::from_fn(move || body.try_get_u64_le().ok()).skip(3)
     }
 
     /// Decodes a server's message, if it is a horizon.

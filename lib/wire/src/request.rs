@@ -50,6 +50,7 @@ mod kind {
     pub(super) const CONVERT_IMPORT: u8 = 205;
     pub(super) const RUN: u8 = 206;
     pub(super) const RESOLVE: u8 = 207;
+    pub(super) const SUCCEED: u8 = 208;
 }
 
 /// The DATABASES flag that allows a stale list.
@@ -329,6 +330,13 @@ pub enum Request {
         db: u64,
         /// The ticket with which the request was sent.
         ticket: crate::outcome::Ticket,
+    },
+    /// Declares that this cluster replaces another one, whose clients then move to it. A Ferrolite extension.
+    Succeed {
+        /// The [identity](crate::outcome::Horizon::identity) of the other cluster.
+        predecessor: u64,
+        /// False withdraws the declaration.
+        is_declared: bool,
     },
 }
 

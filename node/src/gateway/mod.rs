@@ -31,6 +31,7 @@ mod request_memory;
 pub(crate) mod rows;
 mod run;
 mod shutdown_notice;
+mod succession;
 mod surplus_parameters;
 mod watch;
 
@@ -425,6 +426,10 @@ impl Connection {
                 Response::Empty
             }
             Request::Resolve { db, ticket } => self.resolve(db, ticket).await?,
+            Request::Succeed {
+                predecessor,
+                is_declared,
+            } => self.succeed(predecessor, is_declared).await?,
             Request::Dump { name } => return self.dump(name).await,
             Request::Import {
                 name,

@@ -23,8 +23,12 @@ impl Connection {
             },
             ..now
         };
-        if std::mem::replace(reported, now) != now {
-            self.out.push_horizon(now);
+        let before = std::mem::replace(reported, now);
+        if before.cluster != now.cluster {
+            let predecessors = self.predecessors(now.cluster);
+            self.out.push_horizon(now, &predecessors);
+        } else if before != now {
+            self.out.push_horizon(now, &[]);
         }
     }
 

@@ -64,8 +64,8 @@ impl Output {
         self.buffer.extend_from_slice(&report.encode());
     }
 
-    pub(super) fn push_horizon(&mut self, horizon: Horizon) {
-        horizon.encode(&mut self.buffer);
+    pub(super) fn push_horizon(&mut self, horizon: Horizon, predecessors: &[u64]) {
+        horizon.encode(predecessors, &mut self.buffer);
     }
 
     /// Starts the response to the next request.

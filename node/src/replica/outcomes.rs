@@ -26,10 +26,8 @@ const FINALITY_TIMEOUT: Duration = Duration::from_secs(2);
 impl Handle {
     pub(crate) fn horizon(&self) -> Horizon {
         let status = self.status.borrow();
-        // Clients need no login to see this, so it must not reveal the ID.
-        let folded = (status.cluster >> 64) ^ (status.cluster & u128::from(u64::MAX));
         Horizon {
-            cluster: u64::try_from(folded).unwrap_or(0),
+            cluster: Horizon::identity(status.cluster),
             term: status.term,
             index: status.committed,
         }

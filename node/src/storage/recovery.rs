@@ -11,6 +11,9 @@
 //!
 //! [`found_anew`] does this immediately, for the node that owns the directory. [`reconfigure`] defers it to the next
 //! start, for any set of members, which continue with copies of the directory.
+//!
+//! Running clients and proxies of the old cluster refuse the new one, which may be a mere copy. If it replaces the old cluster, pass that
+//! one's id to [`Client::set_successor_of`](ferrolite_client::Client::set_successor_of) once the node is running.
 
 use std::path::Path;
 
@@ -160,11 +163,23 @@ impl DataDirectory {
     /// # Errors
     /// See [`members`].
     pub fn members(&self) -> Result<Vec<(u64, String)>, Error> {
+        Ok(members_of(&self.recovered()?))
+    }
+
+    /// Returns the id of the directory's cluster, or 0 if it has none yet.
+    ///
+    /// # Errors
+    /// See [`members`].
+    pub fn cluster(&self) -> Result<u128, Error> {
+        Ok(self.recovered()?.hard_state.cluster)
+    }
+
+    fn recovered(&self) -> Result<Recovered, Error> {
         let id = self
             .owner()?
             .ok_or_else(|| Error::NoDataDirectory(self.path.clone()))?;
         let (_, past) = storage::open(self.environment()?, id, &Options::default())?;
-        Ok(members_of(&past.recovered))
+        Ok(past.recovered)
     }
 
     /// Like [`last_entry`].

@@ -129,6 +129,25 @@ pub enum ClusterCommand {
         #[command(flatten)]
         common: Common,
     },
+    /// Declare that this cluster replaces another one, so that running clients and proxies move to it
+    SuccessorOf {
+        /// ID of the old cluster, from `recover`, `restore --list` or the error of a client
+        #[arg(value_parser = parse_cluster)]
+        cluster: u128,
+        /// Withdraw the declaration; clients that have moved stay
+        #[arg(long)]
+        undo: bool,
+        /// Where the cluster is, and how to answer.
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+/// Clients know only a short form of the ID.
+fn parse_cluster(text: &str) -> std::result::Result<u128, &'static str> {
+    let cluster = u128::from_str_radix(text, 16).ok();
+    let cluster = cluster.filter(|it| *it != 0 && matches!(text.len(), 16 | 32));
+    cluster.ok_or("expected a cluster ID of 16 or 32 hexadecimal digits")
 }
 
 /// A role as given on the command line.
@@ -162,7 +181,8 @@ impl ClusterCommand {
             | Self::Assign { common, .. }
             | Self::Transfer { common, .. }
             | Self::Describe { common, .. }
-            | Self::Weight { common, .. } => common,
+            | Self::Weight { common, .. }
+            | Self::SuccessorOf { common, .. } => common,
         }
     }
 }
@@ -250,6 +270,14 @@ async fn execute(command: ClusterCommand) -> Result<()> {
                 .await
                 .map_err(failed)?;
             describe(&client, &[node]).await
+        }
+        ClusterCommand::SuccessorOf { cluster, undo, .. } => {
+            let failed = Error::client("cannot change the cluster's predecessors");
+            client
+                .set_successor_of(cluster, !undo)
+                .await
+                .map_err(failed)?;
+            nodes_report(&client).await?
         }
     };
     report.print(format)

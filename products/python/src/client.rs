@@ -1,8 +1,9 @@
 //! A client of one database: its settings, and the calls that need no SQL session.
 
+use std::collections::BTreeMap;
 use std::io::Seek;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ferrolite_cli::{checkpointed_copy, open_database_file, trigger_warnings};
@@ -75,6 +76,19 @@ impl Settings {
     }
 }
 
+/// The cluster that this process has reached through each list of servers. A framework opens a new client for each request, or after an
+/// error, and must not land in another cluster then.
+fn clusters() -> MutexGuard<'static, BTreeMap<Vec<String>, Builder>> {
+    static CLUSTERS: Mutex<BTreeMap<Vec<String>, Builder>> = Mutex::new(BTreeMap::new());
+    CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Lets new connections that list this server accept any cluster.
+#[pyfunction]
+pub(crate) fn forget_cluster(address: &str) {
+    clusters().retain(|servers, _| servers.iter().all(|it| it != address));
+}
+
 /// Converts a time. An infinite one becomes ten years, which can still be added to a clock.
 pub(crate) fn seconds(seconds: f64) -> PyResult<Duration> {
     const LONGEST: f64 = 10.0 * 365.0 * 24.0 * 3600.0;
@@ -109,7 +123,16 @@ impl Client {
     /// Connects to a cluster over the network.
     #[new]
     fn new(py: Python<'_>, settings: Settings) -> PyResult<Self> {
-        wait(py, settings.apply(Builder::default())?.connect()).map(Self::of)
+        // A path names whichever database is there now.
+        let servers = settings
+            .take_over
+            .is_none()
+            .then(|| settings.servers.clone());
+        let mut builder = settings.apply(Builder::default())?;
+        if let Some(servers) = servers {
+            builder = builder.same_cluster_as(clusters().entry(servers).or_default());
+        }
+        wait(py, builder.connect()).map(Self::of)
     }
 
     fn session(&self, py: Python<'_>) -> PyResult<Session> {

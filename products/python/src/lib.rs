@@ -38,7 +38,7 @@ mod native {
     #[pymodule_export]
     use crate::{
         changes::Changes,
-        client::Client,
+        client::{Client, forget_cluster},
         functions::{Function, Functions, call_for_statement},
         lease::Lease,
         logging::{Logs, start_logging},

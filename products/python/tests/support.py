@@ -62,6 +62,9 @@ class Cluster(contextlib.ExitStack):
             self.processes[id] = node = self.enter_context(harness.Node(program(), id, f"{directory}/{id}"))
             node.start(membership)
             addresses.append(node.address)
+        # An earlier cluster may have had the same port.
+        for address in addresses:
+            ferrolite.forget_cluster(address)
         self.servers = ",".join(addresses)
         self.url = f"ferrolite://{self.servers}/app"
         self.observer = self.connect()

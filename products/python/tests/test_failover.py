@@ -5,7 +5,7 @@ import contextlib
 import threading
 
 import pytest
-from support import one, until
+from support import free_addresses, harness, one, program, run, until
 
 import ferrolite
 import ferrolite.aio
@@ -31,6 +31,37 @@ def test_connections_follow_the_leader(cluster):
     begun.execute("INSERT INTO t VALUES ('after')")
     begun.commit()
     assert writing.execute("SELECT * FROM t").fetchall() == [("kept",), ("after",)]
+
+
+def test_new_connections_stay_with_the_cluster_of_the_process(tmp_path):
+    (address,) = free_addresses(1)
+
+    def connect():
+        ferrolite.connect(f"ferrolite://{address}/app", failover_timeout=3).close()
+
+    @contextlib.contextmanager
+    def new_cluster(name):
+        with harness.Node(program(), 1, f"{tmp_path}/{name}", address=address) as node:
+            node.start("--bootstrap")
+            yield
+
+    def refusal():
+        with pytest.raises(ferrolite.UnavailableError, match="another cluster") as error:
+            connect()
+        return str(error.value).split("`")[1].split()[1:]
+
+    ferrolite.forget_cluster(address)
+    with new_cluster("first"):
+        connect()
+    with new_cluster("declared"):
+        run(program(*refusal()))
+        connect()
+    with new_cluster("accepted"):
+        refusal()
+        ferrolite.forget_cluster(address)
+        connect()
+    with ferrolite.Node(1, address, tmp_path / "embedded"):
+        connect()
 
 
 @pytest.mark.parametrize("is_setting", [False, True])

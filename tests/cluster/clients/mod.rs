@@ -11,5 +11,6 @@ mod rebuilds;
 mod shell;
 mod stale_reads;
 mod statements;
+mod succession;
 mod transactions;
 mod values;

@@ -1,4 +1,4 @@
-//! Writes happen exactly once, and in the client's own cluster.
+//! Writes happen exactly once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::harness::{Cluster, eventually, finished, program, text};
+use crate::harness::{Cluster, eventually};
 
 const CLIENTS: u64 = 16;
 const INCREMENT: &str = "UPDATE counter SET n = n + 1 RETURNING n";
@@ -134,54 +134,6 @@ async fn a_counter_equals_the_reported_successes() {
 #[ignore = "takes minutes"]
 async fn a_counter_survives_200_leaders() {
     count_through_failures(200).await;
-}
-
-#[tokio::test]
-async fn a_client_follows_a_recovery_but_no_stranger() {
-    let mut cluster = Cluster::start(3).await;
-    let client = cluster
-        .builder()
-        .retry_deadline(Duration::from_secs(2))
-        .connect()
-        .await
-        .unwrap();
-    let create = async || {
-        client
-            .execute("CREATE TABLE IF NOT EXISTS own(a)", ())
-            .await
-            .ok()
-    };
-    eventually("a write", create).await;
-
-    // Another cluster gets the leader's address.
-    let lost = cluster.leader().await;
-    cluster.node(lost).kill();
-    let mut other = cluster.make(9);
-    other.address = cluster.node(lost).address.clone();
-    other.spawn(&["--bootstrap"]).unwrap();
-    other.ready().await.unwrap();
-    eventually("a write", create).await;
-
-    let others: Vec<_> = (1..=3).filter(|id| *id != lost).collect();
-    let left = cluster.leader_among(&others).await;
-    others.iter().for_each(|id| cluster.node(*id).kill());
-    assert!(create().await.is_none());
-    let voters = format!("--voters={left}={}", cluster.node(left).address);
-    let printed = finished(
-        program()
-            .args(["recover", "--yes", &voters])
-            .arg(&cluster.node(left).directory),
-    )
-    .await;
-    assert!(printed.status.success(), "{}", text(&printed.stderr));
-    cluster.node(left).start(&[]).await;
-    eventually("a write", async || {
-        client.execute("INSERT INTO own VALUES (1)", ()).await.ok()
-    })
-    .await;
-    let stranger = Client::connect([other.address.clone()]).await.unwrap();
-    let tables = stranger.query_one::<u64>("SELECT count(*) FROM sqlite_schema", ());
-    assert_eq!(tables.await.unwrap(), 0);
 }
 
 /// Passes on all requests, but no response after a request that contains `'lost'`.

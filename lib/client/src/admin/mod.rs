@@ -8,6 +8,7 @@ pub(crate) mod status;
 #[cfg(feature = "users")]
 pub mod users;
 
+use ferrolite_wire::outcome::Horizon;
 use ferrolite_wire::{DatabaseFile, DatabaseInfo, NodeInfo, NodesFormat, Request, Response, Role};
 
 use crate::client::Client;
@@ -127,6 +128,20 @@ impl Client {
             self.pool.not_leader(leader);
         }
         Ok(())
+    }
+
+    /// Declares that this cluster replaces the one with the ID `cluster`, or withdraws that declaration. Running clients and proxies
+    /// of that cluster, and of those that it has replaced, then accept this one. This is a Ferrolite extension.
+    ///
+    /// # Errors
+    /// Same as [`add`](Self::add).
+    pub async fn set_successor_of(&self, cluster: u128, is_declared: bool) -> Result<()> {
+        let predecessor = Horizon::identity(cluster);
+        self.change(Request::Succeed {
+            predecessor,
+            is_declared,
+        })
+        .await
     }
 
     /// Returns the main file and the write-ahead log of a database. Both are held in memory; use
@@ -251,8 +266,11 @@ impl Node {
     /// Fails if the server belongs to another cluster than the clients of `builder`. Not part of the stable API.
     #[doc(hidden)]
     pub async fn check_cluster(&mut self, builder: &crate::Builder) -> Result<()> {
-        self.leader().await?;
-        builder.config.identity.check(&self.connection)
+        let leader = self.leader().await?.map(|it| it.address);
+        builder
+            .config
+            .identity
+            .check(&self.connection, &leader.unwrap_or_default())
     }
 
     pub(crate) async fn connect(address: &str, config: &Config) -> Result<Self> {

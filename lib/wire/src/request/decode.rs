@@ -178,6 +178,10 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
                 token: u128::from(r.u64("a token")?) | u128::from(r.u64("a token")?) << 64,
             },
         },
+        kind::SUCCEED => Request::Succeed {
+            predecessor: r.u64("a cluster")?,
+            is_declared: r.u64("a declaration")? != 0,
+        },
         kind::EXPORT_POSITION => Request::ExportPosition,
         kind::LOGIN => Request::Login {
             name: r.text()?,

@@ -81,6 +81,7 @@ impl Request {
             Self::ConvertImport { .. } => (kind::CONVERT_IMPORT, "CONVERT_IMPORT"),
             Self::Run { .. } => (kind::RUN, "RUN"),
             Self::Resolve { .. } => (kind::RESOLVE, "RESOLVE"),
+            Self::Succeed { .. } => (kind::SUCCEED, "SUCCEED"),
         }
     }
 
@@ -109,6 +110,10 @@ impl Request {
                 put_u64(out, *db);
                 ticket.put(out);
             }
+            Self::Succeed {
+                predecessor,
+                is_declared,
+            } => put_words(out, &[*predecessor, u64::from(*is_declared)]),
             Self::Statements => put_u64(out, STATUS_STATEMENTS),
             Self::StaleDatabases => put_u64(out, DATABASES_STALE),
             Self::Client { id } | Self::Remove { id } | Self::Transfer { id } => put_u64(out, *id),

@@ -125,6 +125,10 @@ fn request() -> impl Strategy<Value = Request> {
         text().prop_map(|name| Request::EndChanges { name }),
         feed(),
         Just(Request::ExportPosition),
+        any::<(u64, bool)>().prop_map(|(predecessor, is_declared)| Request::Succeed {
+            predecessor,
+            is_declared
+        }),
         (any::<u64>(), text(), stored_values()).prop_map(|(db, sql, params)| Request::Run {
             db,
             sql,

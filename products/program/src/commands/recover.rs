@@ -23,6 +23,8 @@ Examples:
   ferrolite serve --id 2 --address 10.0.0.2:9001 --data-dir /var/lib/ferrolite
   ferrolite serve --id 4 --address 10.0.0.4:9001 --data-dir /var/lib/ferrolite --join 10.0.0.2:9001
   ferrolite serve --id 5 --address 10.0.0.5:9001 --data-dir /var/lib/ferrolite --join 10.0.0.2:9001
+  # move running clients and proxies to the new cluster, with the ID that recover has printed
+  ferrolite cluster successor-of OLD_CLUSTER --servers 10.0.0.2:9001
 
 Use this command after a permanent loss of quorum, or to make an independent cluster from a copy of a data directory. \
 Writes that only other nodes held are lost. The node must be stopped. If several nodes survive, recover the one with the most recent log (highest term, then highest \
@@ -135,6 +137,7 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
             kept.client_options()
         );
     }
+    kept.print_declaration(new.old_cluster, &address);
     kept.print_notes(!others.is_empty());
     Ok(true)
 }
@@ -165,6 +168,7 @@ fn leave(
         role: Role::Voter,
     };
     let members: Vec<Member> = voters.iter().map(member).collect();
+    let old_cluster = data.cluster()?;
     data.reconfigure(&members)?;
     println!(
         "{} is ready. Copy it to every voter and start each voter on its copy. The first voter bootstraps the new \
@@ -174,6 +178,9 @@ fn leave(
     for (id, address) in voters {
         let (address, options) = (quoted(address), kept.options());
         println!("  ferrolite serve --id {id} --address {address} --data-dir DIR{options}");
+    }
+    if let Some((_, first)) = voters.first().filter(|_| old_cluster != 0) {
+        kept.print_declaration(old_cluster, &quoted(first));
     }
     kept.print_notes(true);
     Ok(true)
@@ -212,6 +219,16 @@ impl Kept {
         let pairs = pairs
             .filter(|(name, _)| matches!(name.as_str(), "--tls-cert" | "--tls-key" | "--tls-ca"));
         spaced(pairs.flat_map(|(name, value)| [name, value]))
+    }
+
+    fn print_declaration(&self, old_cluster: u128, server: &str) {
+        println!(
+            "If this cluster replaces the old one, and is not a copy, let running clients and proxies move to it:"
+        );
+        println!(
+            "  ferrolite cluster successor-of {old_cluster:032x} --servers {server}{}",
+            self.client_options()
+        );
     }
 
     fn print_notes(&self, has_other_nodes: bool) {

@@ -82,6 +82,11 @@ def TimeFromTicks(ticks: float) -> _datetime.time:
     return TimestampFromTicks(ticks).time()
 
 
+def forget_cluster(address: str) -> None:
+    """Lets new connections whose URL lists this server accept another cluster than the one that this process has reached there."""
+    _native.forget_cluster(address)
+
+
 def complete_statement(statement: str) -> bool:
     """Returns whether the text ends with a complete statement and its semicolon."""
     return _native.is_complete(statement)

@@ -115,6 +115,8 @@ class Node:
         has_listener = any(it.startswith("--listen=") for it in settings.options)
         self._listen_addresses = listens if has_listener else [self.address, *listens]
         _process.add(self)
+        for it in self.address, *listens:
+            _native.forget_cluster(it)
 
     def _claim_directory(self) -> None:
         try:

@@ -1,5 +1,6 @@
 //! Follows the leader and the membership of a cluster, and connects to the leader.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +27,7 @@ struct Shared {
     doubt: Notify,
     /// How long a node may take to accept a connection or to respond.
     patience: Duration,
-    /// Remembers the cluster, which only the configured servers can replace.
+    /// Remembers the cluster for all searches.
     configured: Builder,
 }
 
@@ -58,7 +59,7 @@ pub(super) fn follow(
         leader: watch::Sender::new(None),
         doubt: Notify::new(),
         patience,
-        configured: Client::builder().servers(&seeds),
+        configured: Client::builder(),
     });
     let follower = Follower {
         shared: Arc::clone(&shared),
@@ -138,7 +139,13 @@ impl Follower {
                 return error;
             }
             self.shared.leader.send_replace(None);
-            if reported.replace(is_refusal) != Some(is_refusal) {
+            // A changed response may name a remedy.
+            let responses: BTreeSet<_> = match &error {
+                Error::NoLeader { attempts, .. } => attempts.iter().cloned().collect(),
+                other => [other.to_string()].into(),
+            };
+            if reported.as_ref() != Some(&responses) {
+                reported = Some(responses);
                 log::warn!(error:%; "cannot find the leader");
             }
             if is_refusal {
