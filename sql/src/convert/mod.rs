@@ -21,6 +21,7 @@
 mod copy_btrees;
 mod definitions;
 mod dependents;
+mod file_writer;
 mod layout;
 mod obstacles;
 mod plan;
@@ -38,6 +39,7 @@ use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_pager::{FileCursor, ScratchPath};
 use ferrolite_sql_runtime::error::Error;
 
+pub use self::file_writer::FileWriter;
 use crate::apply::NEWEST_SCHEMA_FORMAT;
 use crate::import_check::{Unsupported, examine_at};
 use definitions::Definitions;

@@ -26,7 +26,11 @@ impl PrivateDatabase {
     pub(crate) fn create(layer: Layer) -> Result<Self, Error> {
         let failed = |error| Error::io(&format!("cannot create a temporary database: {error}"));
         let directory = tempfile::tempdir().map_err(failed)?;
-        let path = directory.path().join("attached").display().to_string();
+        let path = directory
+            .path()
+            .join("ferrolite-attached")
+            .display()
+            .to_string();
         for path in [&path, &format!("{path}-wal")] {
             let path = ScratchPath::new(path.into(), layer.clone());
             path.create().map_err(failed)?;

@@ -17,8 +17,9 @@ use crate::compat::queries::uncorrelated_upsert_subquery;
 use crate::virtual_table_writes as dml;
 use crate::workarounds::changed_table::materialized_once;
 use crate::workarounds::conflicts::{
-    action_conflicts, deleted_own_row, do_update_aborts, ignored_upsert, overridden_ignore,
-    resolution_program, rollback_on_conflict, strict_defaults, strict_order, unresolved_conflicts,
+    action_conflicts, check_order, deleted_own_row, do_update_aborts, ignored_upsert,
+    resolution_program, rollback_on_conflict, strict_defaults, unresolved_conflicts,
+    written_clauses,
 };
 use crate::workarounds::evaluation::{first_use, partial_index_keys, safe_plan};
 use crate::workarounds::expression_indexes::hash_join;
@@ -90,16 +91,16 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         apply: |it| it.correct(action_conflicts::edit),
     },
     Rule {
-        name: "overridden_ignore",
+        name: "written_clauses",
         kind: Workaround,
-        applies: |it| it.features.calls && it.any(overridden_ignore::may_apply),
+        applies: |it| it.features.calls && it.any(written_clauses::may_apply),
         apply: |it| {
-            let edits = overridden_ignore::edits(&it.program, &it.connection.current_schema());
+            let edits = written_clauses::edits(&it.program, &it.connection.current_schema());
             if edits.iter().all(Vec::is_empty) {
                 return Ok(());
             }
             let mut edits = edits.into_iter();
-            it.correct(|program| overridden_ignore::edit(program, edits.next()))
+            it.correct(|program| written_clauses::edit(program, edits.next()))
         },
     },
     Rule {
@@ -249,10 +250,10 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
         apply: |it| it.correct(strict_defaults::edit),
     },
     Rule {
-        name: "strict_order",
+        name: "check_order",
         kind: Workaround,
-        applies: |it| it.features.type_checks && it.writes(strict_order::applies),
-        apply: |it| it.correct(strict_order::edit),
+        applies: |it| it.features.type_checks && it.writes(check_order::applies),
+        apply: |it| it.correct(check_order::edit),
     },
     Rule {
         name: "case_sensitive_triggers",
