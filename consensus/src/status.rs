@@ -198,6 +198,26 @@ impl Raft {
         self.options.weight = weight;
     }
 
+    /// Adopts the timeouts, the lease and the limit of uncommitted bytes of `new`, unless it is invalid. A leader whose election timeout
+    /// changes has no lease for the rest of its term, because its followers may still use the previous one.
+    pub fn retune(&mut self, new: &Options) {
+        if new.validate().is_err() {
+            return;
+        }
+        if new.election_timeout_min_ms != self.options.election_timeout_min_ms {
+            self.reads.forfeit_lease();
+        }
+        self.options = Options {
+            election_timeout_min_ms: new.election_timeout_min_ms,
+            election_timeout_max_ms: new.election_timeout_max_ms,
+            heartbeat_ms: new.heartbeat_ms,
+            transfer_timeout_ms: new.transfer_timeout_ms,
+            max_uncommitted_bytes: new.max_uncommitted_bytes,
+            lease: new.lease,
+            ..self.options
+        };
+    }
+
     /// Returns the node's counters and gauges.
     #[must_use]
     pub fn metrics(&self) -> Metrics {

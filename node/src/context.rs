@@ -16,7 +16,7 @@ use crate::options::Options;
 use crate::peers::Peering;
 use crate::replica::handle::Handle;
 use crate::sessions::functions::Relay;
-use crate::settings_record::SettingsRecord;
+use crate::settings::ledger::Ledger;
 use crate::users::Users;
 
 /// The node's handle, limits and services, as a connection needs them.
@@ -24,6 +24,7 @@ use crate::users::Users;
 pub(crate) struct Context {
     pub(crate) handle: Handle,
     pub(crate) peering: Arc<Peering>,
+    /// As the node was started. The cluster's settings are in [`settings`](Self::settings).
     pub(crate) options: Options,
     /// Whether the node is a [permanent non-voter](crate::NodeBuilder::non_voter).
     pub(crate) is_non_voter: bool,
@@ -39,5 +40,18 @@ pub(crate) struct Context {
     /// The backup status, if a backup is configured.
     pub(crate) backup: Option<Arc<Progress>>,
     pub(crate) backup_health: Arc<BackupHealth>,
-    pub(crate) settings: Arc<SettingsRecord>,
+}
+
+impl Context {
+    /// The options with the current values of the cluster's settings.
+    pub(crate) fn settings(&self) -> Arc<Options> {
+        self.handle.store.settings.options()
+    }
+
+    /// The settings on which the members disagree.
+    pub(crate) fn disputed_settings(&self) -> Vec<&'static str> {
+        self.handle
+            .with_status(|it| Ledger::new(it.configuration.as_ref()))
+            .disputed()
+    }
 }

@@ -49,6 +49,9 @@ pub enum Error {
     /// The options are invalid or inconsistent.
     #[error("{0}")]
     Options(String),
+    /// The node lacks something that its cluster depends on, such as the backup key. The message names the remedy.
+    #[error("{0}")]
+    Setting(String),
     /// This path is not the data directory of a node.
     #[error("{} is not a node's data directory", .0.display())]
     NoDataDirectory(PathBuf),

@@ -1,8 +1,8 @@
 //! SQL functions written in Rust: see [`NodeBuilder::function`] and [`NodeBuilder::aggregate`].
 //!
 //! A function runs on the node that runs the statement: the leader, or the follower that serves a read. Only the pages
-//! that the statement changes are replicated. Give every node the same functions: one that lacks a function fails the
-//! statements that need it with "no such function", and nodes whose functions differ log a warning when they connect.
+//! that the statement changes are replicated. A member [refuses to start](NodeBuilder::change_setting) without a function that all
+//! had. One that lacks a newer function fails the statements that need it with "no such function".
 //!
 //! Functions work in statements, views, triggers and default values. They are refused in CHECK constraints, generated
 //! columns and indexes, and as window functions. Every client that may run a query may call them.

@@ -30,7 +30,7 @@
 //! | `databases` | open SQL engines, on the leader and for follower reads; checkpoints |
 //! | `journal` | the row changes of databases that have change data capture enabled |
 //! | `storage` | the data directory: log writer, database files, snapshots, repair, inspection |
-//! | `settings_record` | detects a restart without the TLS or backup that the node had |
+//! | `settings` | the options that belong to the cluster, and which value applies on which member |
 //! | `certificates` | this node's TLS certificates |
 //! | `metrics` | counters, histograms and recent warnings |
 //! | `environment` | disk, clock, random numbers and threads, which the simulator replaces |
@@ -63,7 +63,8 @@
 //! # Cargo features
 //!
 //! All of these are on by default. A node that is built without one still joins any cluster whose connections it can
-//! accept, and opens the same data directories, unless they are encrypted.
+//! accept, and opens the same data directories, unless they are encrypted. If the cluster has a backup or a webhook, such a node must
+//! [confirm](NodeBuilder::change_setting) that it lacks them.
 //!
 //! | Feature | Provides | Without it |
 //! |---|---|---|
@@ -116,7 +117,7 @@ mod metrics;
 #[cfg_attr(not(feature = "tls"), path = "certificates/disabled.rs")]
 mod certificates;
 
-mod settings_record;
+mod settings;
 
 mod storage;
 

@@ -16,7 +16,8 @@
 //!   2 domain    u64 failure domain of the sender
 //! ```
 //!
-//! Messages that begin with `H` are described in [`history`], those with `W` in [`pacing`], and those with `S` in [`spare`].
+//! Messages that begin with `H` are described in [`history`], those with `W` in [`pacing`], those with `O` in [`settings`],
+//! and those with `S` in [`spare`].
 //!
 //! The freshness question with the highest number has another meaning: a leader queries a follower's failure domain.
 //!
@@ -25,6 +26,7 @@
 pub(crate) mod announcements;
 pub(crate) mod history;
 pub(crate) mod pacing;
+pub(crate) mod settings;
 pub(crate) mod spare;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -33,6 +35,7 @@ use ferrolite_consensus::{Index, Message, NodeId};
 
 use self::history::{HISTORY, HistoryMessage};
 use self::pacing::{PACING, PacingMessage};
+use self::settings::{SETTINGS, SettingsMessage};
 use self::spare::{SPARE, SpareMessage};
 
 /// The bits that every node sets in its handshake. A peer that lacks one is older than the previous release.
@@ -41,9 +44,6 @@ pub(crate) const REQUIRED_CAPABILITIES: u16 = 0b1_1101_0110_1101;
 pub(crate) const AUTOMATIC_ROLE: u16 = 2;
 /// The node connects in response to a handshake, so the receiver keeps its own connection.
 pub(crate) const IS_RESPONSE: u16 = 16;
-/// The node uploads a backup while it is the leader, or it does not.
-pub(crate) const HAS_BACKUP: u16 = 1 << 14;
-pub(crate) const LACKS_BACKUP: u16 = 1 << 15;
 
 /// The first byte of a message that 0.3.0 sends, and that has no effect.
 pub(crate) const IGNORED: u8 = b'U';
@@ -75,6 +75,8 @@ pub(crate) enum PeerMessage {
     History(HistoryMessage),
     /// Notices and users for spares.
     Spare(SpareMessage),
+    /// The cluster's settings.
+    Settings(SettingsMessage),
     /// Fragments of large messages, and their flow control.
     Pacing(PacingMessage),
 }
@@ -87,6 +89,7 @@ impl PeerMessage {
             Self::Pacing(message) => message.encode(),
             Self::Page(message) => (message.encode(), Bytes::new()),
             Self::Spare(message) => message.encode(),
+            Self::Settings(message) => message.encode(),
             Self::History(message) => (message.encode(), Bytes::new()),
             Self::Freshness(message) => (message.encode(), Bytes::new()),
         }
@@ -104,6 +107,9 @@ impl PeerMessage {
             Some(&SPARE) => SpareMessage::decode(frame)
                 .map(Self::Spare)
                 .ok_or_else(|| "malformed spare message".to_owned()),
+            Some(&SETTINGS) => SettingsMessage::decode(&frame)
+                .map(Self::Settings)
+                .ok_or_else(|| "malformed settings message".to_owned()),
             Some(&PACING) => PacingMessage::decode(frame)
                 .map(Self::Pacing)
                 .ok_or_else(|| "malformed pacing message".to_owned()),

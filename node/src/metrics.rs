@@ -34,8 +34,6 @@ pub(crate) struct Counters {
     pub(crate) round_trips: RoundTrips,
     pub(crate) catch_up: CatchUp,
     pub(crate) sizes: Sizes,
-    /// The term of the last transaction that was acknowledged or applied since the node started.
-    pub(crate) last_write_term: AtomicU64,
     /// The number of corrupt pages that were repaired.
     pub(crate) repaired_pages: AtomicU64,
     /// The number of transactions that this node, or a follower of it, rejected because they build on another state.

@@ -1,5 +1,6 @@
 //! Node configuration.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,21 @@ const STANDBYS: usize = 3;
 /// The default size of the page cache.
 pub(crate) const CACHE_BYTES: u64 = 64 << 20;
 
+/// Values of the cluster's settings, by name.
+pub(crate) type Values = BTreeMap<String, String>;
+
+/// What a node was started with, of the cluster's settings.
+#[derive(Debug, Clone)]
+pub(crate) struct Given {
+    pub(crate) values: Values,
+    /// The settings whose values are meant to replace the cluster's.
+    pub(crate) changed: BTreeSet<String>,
+}
+
 /// The settings of a node, other than its identity. Start from the default and change fields as needed.
+///
+/// Some belong to the cluster, which `ferrolite settings` lists. A node that leaves one of those at its default inherits the cluster's
+/// value, unless it calls [`change_setting`](crate::NodeBuilder::change_setting).
 ///
 /// ```
 /// use ferrolite_node::Options;
@@ -34,8 +49,7 @@ pub struct Options {
     /// to date for ten seconds, or longer after a recent transfer. Default: off.
     pub yield_leadership: bool,
     /// The number of voters that this node maintains as the leader, if there are enough nodes. Surplus voters are not
-    /// demoted. An odd number is best: four tolerate no more failures than three. Use the same value on all nodes.
-    /// Default: 3.
+    /// demoted. An odd number is best: four tolerate no more failures than three. Default: 3.
     pub voters: usize,
     /// The number of standbys that this node maintains as the leader. A standby has all data, so it can replace a voter
     /// immediately. With 0, a non-voter receives the data only once a voter has failed. Default: 3.
@@ -115,7 +129,7 @@ pub struct Options {
     /// Maximum number of databases that stay open for SQL; beyond it the least recently used are closed. Never more
     /// than a fifth of the descriptor limit. Default: as many as fit into 128 MiB or a quarter of the node's memory.
     pub max_open_databases: Option<usize>,
-    /// Continuous backup, which the leader uploads. Use the same value on all nodes. Default: none.
+    /// Continuous backup, which the leader uploads. Default: none.
     #[cfg(feature = "backup")]
     pub backup: Option<ferrolite_backup::Config>,
     /// The number of threads that serve sockets and run short statements. Default: the number of processors.
@@ -148,6 +162,9 @@ pub struct Options {
     /// Replaces the measurements of the machine. For tests.
     #[doc(hidden)]
     pub resources: Option<Arc<ferrolite_sql::Resources>>,
+    pub(crate) is_http_disabled: bool,
+    /// Set when a node starts, except in the simulator.
+    pub(crate) given: Option<Given>,
 }
 
 // Part of the API. They are not derived, because shared resources contain a trait object.
@@ -203,6 +220,8 @@ impl Default for Options {
             tiny_thresholds: false,
             disabled_routes: Vec::new(),
             resources: None,
+            is_http_disabled: false,
+            given: None,
         }
     }
 }

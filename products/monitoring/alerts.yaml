@@ -165,8 +165,8 @@ groups:
         expr: ferrolite_setting_missing == 1
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} was restarted without its {{ $labels.setting }} settings"
-          description: "Restart it with the options that its log names, or confirm the change with --no-{{ $labels.setting }}."
+          summary: "The nodes disagree on the setting {{ $labels.setting }}"
+          description: "The behavior of the cluster depends on which node leads. `ferrolite settings` shows the values."
 
       - alert: FerroliteBackupBehind
         expr: ferrolite_backup_behind_seconds > 60

@@ -65,7 +65,7 @@ pub use catalogue::{
     TimeSearch, Until,
 };
 pub use chain::{ChainCheck, Conflict, Link, LogObject, Origin};
-pub use config::{Config, Location, Store, duration};
+pub use config::{Config, Location, Store, duration, duration_text};
 pub use error::Error;
 pub use history::{History, InvalidHistory};
 pub use name::{Cluster, End, InvalidName, LogRange, MAX_ENTRIES, Name, Part, Snapshot};

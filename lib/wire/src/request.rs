@@ -51,6 +51,7 @@ mod kind {
     pub(super) const RUN: u8 = 206;
     pub(super) const RESOLVE: u8 = 207;
     pub(super) const SUCCEED: u8 = 208;
+    pub(super) const SETTINGS: u8 = 209;
 }
 
 /// The DATABASES flag that allows a stale list.
@@ -337,6 +338,13 @@ pub enum Request {
         predecessor: u64,
         /// False withdraws the declaration.
         is_declared: bool,
+    },
+    /// Changes a setting of the cluster, and lists all in a [`Response::Status`](crate::Response::Status). A Ferrolite extension.
+    Settings {
+        /// The setting. An empty name changes nothing.
+        name: String,
+        /// Its new value, or `None` to remove it.
+        value: Option<String>,
     },
 }
 

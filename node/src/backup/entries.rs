@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::batch::{PIECE_BYTES, Request, Times, Timestamp};
 use super::progress::Step;
+use super::progress::delay;
 use super::shipper::{Interruption, LeaderState, Shipper};
 use super::tail::Upload;
 use super::upload_record::Uploaded;
@@ -35,10 +36,10 @@ impl Shipper {
         leading: &LeaderState,
     ) -> Result<Infallible, Interruption> {
         let (least, most) = POLL_INTERVAL_BOUNDS;
-        let pause = (self.config.delay / POLLS_PER_DELAY).clamp(least, most);
         let (watch_interval, watch_time) = CLOCK_WATCH;
         let mut last_step: Option<Instant> = None;
         loop {
+            let pause = (delay(&self.handle) / POLLS_PER_DELAY).clamp(least, most);
             self.detect_gap(leading);
             if let Some((last, time)) = self.clock_step(leading) {
                 last_step = Some(Instant::now());
@@ -102,7 +103,7 @@ impl Shipper {
         }
         // The other half of the delay is left for the upload.
         Timestamp::of_commit(store, next)
-            .is_none_or(|it| it.instant.elapsed() >= self.config.delay / 2)
+            .is_none_or(|it| it.instant.elapsed() >= delay(&self.handle) / 2)
     }
 
     /// The last uploaded entry and its time on the current wall clock, if the clock was stepped between it and the next entry.

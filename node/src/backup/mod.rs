@@ -45,7 +45,7 @@ mod upload_record;
 
 pub use ferrolite_backup::{
     Archive, Bucket, Catalogue, ClockStep, Cluster, Config, Conflict, Defect, History, Location,
-    PlanError, RestorePoint, Span, Target, Time, duration,
+    PlanError, RestorePoint, Span, Target, Time, duration, duration_text,
 };
 
 pub use self::check::Checked;

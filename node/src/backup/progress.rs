@@ -99,8 +99,6 @@ impl BackupStatus {
 pub(crate) struct Progress {
     /// The backup location.
     pub(crate) place: String,
-    /// The configured upload delay.
-    delay: Duration,
     doing: watch::Sender<BackupStatus>,
     requests: AtomicU64,
     /// Whether entries are uploaded immediately instead of being batched.
@@ -109,11 +107,19 @@ pub(crate) struct Progress {
     pub(super) wake: Notify,
 }
 
+/// The upload delay, which is a setting of the cluster.
+pub(super) fn delay(handle: &Handle) -> Duration {
+    let options = handle.store.settings.options();
+    options
+        .backup
+        .as_ref()
+        .map_or(Duration::ZERO, |it| it.delay)
+}
+
 impl Progress {
-    pub(crate) fn new(place: String, delay: Duration) -> Self {
+    pub(crate) fn new(place: String) -> Self {
         Self {
             place,
-            delay,
             ..Self::default()
         }
     }
@@ -252,7 +258,7 @@ impl Progress {
         let pending = self.pending(handle);
         self.doing
             .borrow()
-            .is_stalled(pending, self.delay.saturating_add(STALL_MARGIN))
+            .is_stalled(pending, delay(handle).saturating_add(STALL_MARGIN))
     }
 
     /// The age of the oldest commit that this leader has not uploaded.
@@ -278,7 +284,7 @@ impl Progress {
         let doing = self.doing();
         json!({
             "place": self.place,
-            "delay_ms": u64::try_from(self.delay.as_millis()).unwrap_or(u64::MAX),
+            "delay_ms": u64::try_from(delay(handle).as_millis()).unwrap_or(u64::MAX),
             "ships": doing.ships,
             "complete": doing.is_whole,
             "through": doing.through,
@@ -304,7 +310,7 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(10);
 
     fn leading() -> Progress {
-        let progress = Progress::new("place".to_owned(), Duration::ZERO);
+        let progress = Progress::new("place".to_owned());
         progress.change(|doing| (doing.ships, doing.is_whole) = (true, true));
         progress
     }

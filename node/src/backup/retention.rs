@@ -21,8 +21,6 @@ impl Shipper {
         leading: &LeaderState,
     ) -> Result<Infallible, Interruption> {
         let (least, most) = SCAN_INTERVAL_BOUNDS;
-        let keep = self.config.keep;
-        let pause = keep.map_or(most, |keep| (keep / SCANS_PER_RETENTION).clamp(least, most));
         let mut before = None;
         loop {
             let prefix = leading.cluster.prefix();
@@ -43,9 +41,16 @@ impl Shipper {
                     archive.obsolete_through(self.expired_through(archive), uploading.as_ref());
                 self.remove(leading.history, obsolete).await;
             }
+            let pause = self
+                .keep()
+                .map_or(most, |keep| (keep / SCANS_PER_RETENTION).clamp(least, most));
             tokio::time::sleep(pause).await;
             before = Some(leading.chain().clone());
         }
+    }
+
+    fn keep(&self) -> Option<Duration> {
+        self.handle.store.settings.options().backup.as_ref()?.keep
     }
 
     /// The last entry whose state is older than `--keep`, or 0.
@@ -56,8 +61,7 @@ impl Shipper {
                 .and_then(|it| it.observed_age(index))
                 .unwrap_or_default()
         };
-        self.config
-            .keep
+        self.keep()
             .map_or(0, |keep| archive.expired_through(keep, age))
     }
 

@@ -127,7 +127,7 @@ impl From<Frontier> for Chain {
 
 impl Shipper {
     pub(crate) fn new(handle: Handle, config: Config, bucket: Arc<dyn Bucket>) -> Self {
-        let progress = Arc::new(Progress::new(config.place.to_string(), config.delay));
+        let progress = Arc::new(Progress::new(config.place.to_string()));
         Self {
             handle,
             config,

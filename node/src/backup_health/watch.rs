@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{Assessment, BackupHealth, Stop};
 use crate::replica::UNHEALTHY_WEIGHT;
-use crate::settings_record::Setting;
+use crate::settings::ledger::Ledger;
 
 /// The interval between checks, with and without a backup in the cluster.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -50,22 +50,17 @@ impl TransferTimer {
 }
 
 impl BackupHealth {
-    /// Runs until the replica stops. A peer that has not responded within `peer_timeout` is no successor.
-    pub(crate) async fn watch(self: Arc<Self>, peer_timeout: Duration) {
+    /// Runs until the replica stops.
+    pub(crate) async fn watch(self: Arc<Self>) {
         let mut status = self.handle.status.clone();
         let (mut logged, mut timer, mut committed) = (None, TransferTimer::default(), 0);
         loop {
             let assessment = self.assess();
             self.log(assessment.unwrap_or_default(), &mut logged);
-            if self.settings.missing().contains(&Setting::Backup) {
-                let health = Arc::clone(&self);
-                // A panic has been logged, and the next round repeats the attempt.
-                drop(self.handle.workers.run(move || health.save()).await);
-            }
             let stop = assessment.and_then(|it| it.stop);
             let is_needed = stop == Some(Stop::LeaderWithoutBackup(self.handle.id));
             if timer.is_due(Instant::now(), is_needed)
-                && let Some(to) = self.successor(committed, peer_timeout)
+                && let Some(to) = self.successor(committed)
             {
                 log::warn!(to; "this node has no backup; transferring leadership to a node that has one");
                 if let Err(error) = self.handle.transfer(Some(to)).await {
@@ -97,13 +92,14 @@ impl BackupHealth {
     }
 
     /// The preferred voter that has a backup, can write, and has the log up to `committed`.
-    fn successor(&self, committed: Index, peer_timeout: Duration) -> Option<NodeId> {
+    fn successor(&self, committed: Index) -> Option<NodeId> {
         let status = self.handle.status();
         let members = status.configuration.as_ref()?;
-        let now = self.handle.lease.now_ms();
+        let (now, ledger) = (self.handle.lease.now_ms(), Ledger::new(Some(members)));
+        let peer_timeout = self.handle.store.settings.options().election_timeout().1;
         let peers = status.peers.iter().filter(|peer| {
             members.is_voter(peer.id)
-                && self.handle.announcements.has_backup(peer.id) == Some(true)
+                && ledger.has_backup(peer.id)
                 && peer.weight < UNHEALTHY_WEIGHT
                 && peer.matched >= committed
                 && Duration::from_millis(now.saturating_sub(peer.contact_at)) <= peer_timeout

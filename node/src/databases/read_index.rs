@@ -60,7 +60,7 @@ struct State {
 pub(crate) struct ReadIndex {
     /// The number of the first query.
     first: u64,
-    timeout: Duration,
+    election_timeout: Mutex<Duration>,
     state: Mutex<State>,
     changed: Notify,
 }
@@ -71,7 +71,7 @@ impl ReadIndex {
     pub(crate) fn new(first: u64, max_election_timeout: Duration) -> Self {
         Self {
             first,
-            timeout: max_election_timeout.saturating_mul(2).max(MIN_TIMEOUT),
+            election_timeout: Mutex::new(max_election_timeout),
             state: Mutex::new(State {
                 leaderless_since: Some(Instant::now()),
                 ..State::default()
@@ -82,13 +82,20 @@ impl ReadIndex {
 
     /// How long a read waits for its read index. This is enough for a failover.
     pub(crate) fn timeout(&self) -> Duration {
-        self.timeout
+        self.election_timeout
+            .lock()
+            .saturating_mul(2)
+            .max(MIN_TIMEOUT)
+    }
+
+    pub(crate) fn set_election_timeout(&self, maximum: Duration) {
+        *self.election_timeout.lock() = maximum;
     }
 
     /// Whether there has been no leader for longer than the [timeout](Self::timeout), so that reads need not wait.
     pub(crate) fn is_cut_off(&self, now: Instant) -> bool {
         let since = self.state.lock().leaderless_since;
-        since.is_some_and(|since| now >= since + self.timeout)
+        since.is_some_and(|since| now >= since + self.timeout())
     }
 
     /// Returns the ticket for a read that has just arrived.

@@ -44,7 +44,10 @@ pub(crate) struct MemoryPlan {
     pub(crate) account: Account,
     pub(crate) prepared: Arc<PreparedMemory>,
     pub(crate) cache_bytes: u64,
-    pub(crate) statement_limits: Limits,
+    /// The memory from which the default limits of statements follow.
+    limit_bytes: u64,
+    /// What statements draw on; `None` in the simulator.
+    pub(crate) resources: Option<Arc<Resources>>,
     /// Keeps the resources of the process shared.
     _process: Option<Arc<Resources>>,
 }
@@ -76,19 +79,24 @@ impl MemoryPlan {
             false => 0,
         };
         let account = whole.with_limit(chosen_bytes, fixed_bytes);
-        let mut statement_limits = limits_for(options, limit_bytes);
-        if let Some(process) = &process {
-            statement_limits.resources = Some(process.with_account(account.clone()));
-            statement_limits.allowance_time = Some(MAX_INLINE_TIME);
-            statement_limits.stack_bytes = sql_stack_bytes() / 4;
-        }
         Self {
             prepared: PreparedMemory::new(&account),
+            resources: process.as_ref().map(|it| it.with_account(account.clone())),
             account,
             cache_bytes,
-            statement_limits,
+            limit_bytes,
             _process: process,
         }
+    }
+
+    pub(crate) fn statement_limits(&self, options: &Options) -> Limits {
+        let mut limits = limits_for(options, self.limit_bytes);
+        if let Some(resources) = &self.resources {
+            limits.resources = Some(Arc::clone(resources));
+            limits.allowance_time = Some(MAX_INLINE_TIME);
+            limits.stack_bytes = sql_stack_bytes() / 4;
+        }
+        limits
     }
 
     /// Charges memory that is in use from now on, if the account has room for it.

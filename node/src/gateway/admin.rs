@@ -222,7 +222,7 @@ impl Connection {
             "disk": disk,
             "backup": context.backup.as_ref().map(|it| it.to_json(handle)),
             "backup_health": context.backup_health.assess().map(|it| it.to_json()),
-            "missing_settings": context.settings.missing_names(),
+            "missing_settings": context.disputed_settings(),
             "webhook": handle.journal.webhook.snapshot(),
             "raft": super::raft_metrics::status(&status),
         });

@@ -34,7 +34,7 @@ impl Connection {
             replica_histories::end(handle, name).await?;
             Ok(handle.delete_database(name.clone(), user.clone()).await?)
         };
-        let deadline = Instant::now() + self.context.options.busy_timeout;
+        let deadline = Instant::now() + self.context.settings().busy_timeout;
         retry_while_busy(deadline, delete).await?;
         Ok(Response::Empty)
     }

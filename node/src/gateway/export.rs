@@ -67,11 +67,11 @@ impl Connection {
         let context = &self.context;
         if let Some(staleness) = staleness {
             let interrupts = Arc::clone(&self.interrupts);
-            let (handle, busy_timeout) = (&context.handle, context.options.busy_timeout);
+            let (handle, busy_timeout) = (&context.handle, context.settings().busy_timeout);
             return Export::stale(handle, name, staleness, busy_timeout, interrupts).await;
         }
         self.wait_until_serving().await?;
-        Export::newest(&context.handle, name, context.options.busy_timeout).await
+        Export::newest(&context.handle, name, context.settings().busy_timeout).await
     }
 
     pub(super) async fn export(&mut self, name: String) -> Result<(), Failure> {

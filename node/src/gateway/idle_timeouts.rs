@@ -57,7 +57,7 @@ impl Connection {
         {
             inbox.busy_poll();
         }
-        let options = &self.context.options;
+        let options = self.context.settings();
         let (limit, for_writers) = (options.idle_transaction, options.idle_writer);
         let limits = [limit, for_writers].into_iter().filter(|it| !it.is_zero());
         let (since, first_wait) = (Instant::now(), limits.fold(RELEASE_AFTER, Duration::min));
@@ -78,7 +78,7 @@ impl Connection {
 
     /// Completes when the client has been idle for too long in a transaction or import.
     async fn idle_timeout_expires(&self, since: Instant) {
-        let options = &self.context.options;
+        let options = self.context.settings();
         let (limit, for_writers) = (options.idle_transaction, options.idle_writer);
         if !for_writers.is_zero() && (limit.is_zero() || for_writers < limit) {
             sleep_unless_zero(since, for_writers).await;

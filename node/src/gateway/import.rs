@@ -29,7 +29,7 @@ impl Connection {
             pages,
             replaces: replace,
         };
-        let (handle, options) = (&self.context.handle, &self.context.options);
+        let (handle, options) = (&self.context.handle, self.context.settings());
         self.import = Some(Import::begin(handle, &name, announced, options.busy_timeout).await?);
         Ok(Response::Empty)
     }

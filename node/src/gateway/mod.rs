@@ -30,6 +30,7 @@ mod raft_metrics;
 mod request_memory;
 pub(crate) mod rows;
 mod run;
+mod settings;
 mod shutdown_notice;
 mod succession;
 mod surplus_parameters;
@@ -430,6 +431,7 @@ impl Connection {
                 predecessor,
                 is_declared,
             } => self.succeed(predecessor, is_declared).await?,
+            Request::Settings { name, value } => self.settings(&name, value.as_deref()).await?,
             Request::Dump { name } => return self.dump(name).await,
             Request::Import {
                 name,
@@ -494,7 +496,7 @@ impl Connection {
     }
 
     async fn wait_until_serving(&self) -> Result<(), Failure> {
-        wait_until_serving(&self.context.handle, self.context.options.busy_timeout).await
+        wait_until_serving(&self.context.handle, self.context.settings().busy_timeout).await
     }
 
     async fn open(&mut self, name: &str, flags: u64, vfs: &str) -> Result<Response, Failure> {
@@ -511,7 +513,7 @@ impl Connection {
             name,
             level: self.access.rights(name).await.database,
             staleness,
-            busy_timeout: self.context.options.busy_timeout,
+            busy_timeout: self.context.settings().busy_timeout,
             interrupts: Arc::clone(&self.interrupts),
         };
         let mut database =

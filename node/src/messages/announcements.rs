@@ -45,8 +45,6 @@ pub(crate) struct Announcement {
     pub(crate) version: Option<Version>,
     /// The highest cluster version that it supports.
     pub(crate) cluster_version: u32,
-    /// Whether it uploads a backup while it is the leader.
-    pub(crate) has_backup: bool,
 }
 
 /// The latest announcement of each peer.
@@ -62,11 +60,6 @@ impl Announcements {
     /// `None` if the peer has not connected.
     pub(crate) fn cluster_version(&self, peer: NodeId) -> Option<u32> {
         Some(self.0.lock().get(&peer)?.cluster_version)
-    }
-
-    /// `None` if the peer has not connected.
-    pub(crate) fn has_backup(&self, peer: NodeId) -> Option<bool> {
-        Some(self.0.lock().get(&peer)?.has_backup)
     }
 
     /// The last release of each member that has connected.

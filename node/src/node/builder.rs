@@ -1,11 +1,14 @@
 //! The builder that configures and starts a node.
 
+mod settings;
+
 use std::io;
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
 
 use ferrolite_wire::Secret;
 
+use self::settings::Choices;
 use super::join::Joining;
 use super::{Node, single_voter};
 use crate::certificates::CertificateSource;
@@ -16,7 +19,6 @@ use crate::error::Error;
 use crate::options::Options;
 use crate::peers::Dial;
 use crate::sessions::functions::Relay;
-use crate::settings_record::Choice;
 use crate::storage::dqlite_migration::DqliteMigration;
 use crate::sys::listener::Listener;
 use crate::sys::stream::OwnedFd;
@@ -45,8 +47,7 @@ pub struct NodeBuilder {
     pub(super) certificates: Option<CertificateSource>,
     pub(super) encryption: encryption::Settings,
     pub(super) tls_optional: bool,
-    pub(super) tls_choice: Choice,
-    pub(super) backup_choice: Choice,
+    pub(super) choices: Choices,
     pub(super) web: Vec<Listener>,
     pub(super) serves_http: bool,
     pub(super) posts: Option<WebhookConfig>,
@@ -73,8 +74,7 @@ impl NodeBuilder {
             certificates: None,
             encryption: Default::default(),
             tls_optional: false,
-            tls_choice: Choice::default(),
-            backup_choice: Choice::default(),
+            choices: Choices::default(),
             web: Vec::new(),
             serves_http: true,
             posts: None,
@@ -230,29 +230,6 @@ impl NodeBuilder {
         self
     }
 
-    /// Confirms that the node no longer uses [certificates](Self::certificates). Otherwise a node that had them reports their absence
-    /// at every start.
-    pub fn without_tls(mut self) -> Self {
-        self.tls_choice.is_removed = true;
-        self
-    }
-
-    /// Confirms that the node no longer has a backup. Otherwise a node that had one reports its absence at every start, and counts
-    /// the backup as stopped.
-    pub fn without_backup(mut self) -> Self {
-        self.backup_choice.is_removed = true;
-        self
-    }
-
-    /// Sets the options of `ferrolite serve` that the data directory [records](crate::recovery::recorded_settings). They must hold no
-    /// secret.
-    #[doc(hidden)]
-    pub fn recorded_arguments(mut self, tls: Vec<String>, backup: Vec<String>) -> Self {
-        self.tls_choice.arguments = tls;
-        self.backup_choice.arguments = backup;
-        self
-    }
-
     /// Adds listeners for HTTP. The main listeners also continue to serve HTTP.
     #[cfg(feature = "http")]
     pub fn http(mut self, on: impl IntoIterator<Item = Listener>) -> Self {
@@ -260,8 +237,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Disables HTTP, including health checks, metrics and the status page. Every HTTP request gets status 501. Use it on
-    /// all nodes or on none, because the others forward HTTP requests to the leader. Webhooks are still delivered.
+    /// Disables HTTP, including health checks, metrics and the status page. Every HTTP request gets status 501. It is a
+    /// [setting of the cluster](Self::change_setting). Webhooks are still delivered.
     pub fn without_http(mut self) -> Self {
         self.serves_http = false;
         self
@@ -282,8 +259,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Posts a database's changes to a URL in the format of rqlite's CDC, whenever this node is the leader. All nodes
-    /// should have the same configuration.
+    /// Posts a database's changes to a URL in the format of rqlite's CDC, whenever this node is the leader. It is a
+    /// [setting of the cluster](Self::change_setting), which every node needs.
     #[cfg(feature = "webhook")]
     pub fn post_changes(mut self, posts: WebhookConfig) -> Self {
         self.posts = Some(posts);
@@ -296,10 +273,17 @@ impl NodeBuilder {
     ///
     /// # Errors
     /// Returns an error if the data directory belongs to another node or cluster, or is corrupt, in use or not
-    /// writable; if the port cannot be bound; or if the cluster to join does not respond or rejects the node.
+    /// writable; if the port cannot be bound; if the cluster to join does not respond or rejects the node; or if the node lacks one
+    /// of the cluster's [settings](Self::change_setting).
     pub async fn start(self) -> Result<Node, Error> {
         let node = self.begin(Box::new(Environment::system))?;
-        match node.wait_until_ready(&self).await {
+        let mut refusal = node.handle.store.settings.refusal.subscribe();
+        let ready = tokio::select! {
+            ready = node.wait_until_ready(&self) => ready,
+            _ = refusal.wait_for(Option::is_some) => Ok(()),
+        };
+        let refusal = refusal.borrow().clone();
+        match refusal.map_or(ready, |reason| Err(Error::Setting(reason))) {
             Ok(()) => {
                 node.watch_removal(&self, None);
                 Ok(node)
@@ -318,7 +302,8 @@ impl NodeBuilder {
     ///
     /// # Errors
     /// Returns an error if the data directory belongs to another node or cluster, or is corrupt, in use or not
-    /// writable; or if the port cannot be bound.
+    /// writable; if the port cannot be bound; or if the node lacks one of the cluster's [settings](Self::change_setting). A node
+    /// that has yet to join learns that later, and [halts](Node::failure).
     pub fn launch(self) -> Result<Node, Error> {
         self.launch_in(Environment::system)
     }
@@ -364,11 +349,8 @@ impl NodeBuilder {
         if self.tls_optional && self.certificates.is_none() {
             return invalid("optional TLS requires a certificate");
         }
-        if self.tls_choice.is_removed && self.certificates.is_some() {
+        if self.choices.is_without_tls && self.certificates.is_some() {
             return invalid("a node without TLS cannot have certificates");
-        }
-        if self.backup_choice.is_removed && self.options.has_backup() {
-            return invalid("a node without a backup cannot have a backup location");
         }
         if !self.serves_http && !self.web.is_empty() {
             return invalid("cannot add an HTTP listener: HTTP is disabled");

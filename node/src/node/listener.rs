@@ -237,7 +237,7 @@ impl Services {
         }
         let begins = received.first().copied().map(DetectedProtocol::of);
         if protocols == Protocols::Http || begins == Some(DetectedProtocol::Http) {
-            let Some(web) = &self.web else {
+            let Some(web) = self.web.as_ref().filter(|it| it.is_enabled()) else {
                 return reject_http(&socket, "501 Not Implemented", web::DISABLED).await;
             };
             match refusal {

@@ -185,18 +185,17 @@ impl Node {
         self.handle.role().is_some()
     }
 
-    /// Why the node has halted, if it has: its disk failed, or its data conflicts with the cluster's.
+    /// Why the node has halted, if it has: its disk failed, its data conflicts with the cluster's, or it lacks one of the cluster's
+    /// [settings](NodeBuilder::change_setting).
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.handle.status().halted
     }
 
-    /// A warning for each setting, TLS or the backup, that the node had at an earlier start and now lacks. They have been logged too.
-    /// [`NodeBuilder::without_tls`] and [`NodeBuilder::without_backup`] confirm such a change.
+    /// A warning for each setting of the cluster that this node was started with another value of. They have been logged too.
     #[must_use]
     pub fn missing_settings(&self) -> Vec<String> {
-        let endpoint = self.endpoint.get();
-        endpoint.map_or_else(Vec::new, |it| it.context.settings.warnings().to_vec())
+        self.handle.store.settings.warnings()
     }
 
     /// Waits until the node has halted, and returns the [reason](Self::failure).
@@ -343,11 +342,11 @@ impl Node {
         {
             log::warn!("closing the remaining HTTP connections");
         }
-        if let Some(Endpoint { context, .. }) = self.endpoint.get() {
-            if hand_over && let Ok(network) = self.network.handle() {
-                network.block_on(context.shutdown.begin());
-            }
-            context.backup_health.save();
+        if let Some(Endpoint { context, .. }) = self.endpoint.get()
+            && hand_over
+            && let Ok(network) = self.network.handle()
+        {
+            network.block_on(context.shutdown.begin());
         }
         self.calls.forbid();
         (self.endpoint, self.running, self.heartbeats) = Default::default();
@@ -362,6 +361,9 @@ impl Node {
             }
         }
         self.calls.end(DIAL_TIMEOUT);
+        if let Some(reason) = self.handle.store.settings.refusal.borrow().clone() {
+            return Err(Error::Setting(reason));
+        }
         match self.failure() {
             Some(reason) => Err(Error::Io {
                 what: "stopping after a failure".to_owned(),

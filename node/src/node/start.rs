@@ -32,13 +32,12 @@ use crate::replica::handle::Handle;
 use crate::replica::work_queue::WorkQueue;
 use crate::scheduling::erased::boxed;
 use crate::scheduling::threads::ThreadPlan;
-use crate::settings_record::{Setting, SettingsRecord};
 use crate::storage::identity::{self, RolePolicy};
 use crate::storage::log_writer::LogWriter;
 use crate::storage::{dqlite_migration, recovered_members};
 use crate::sys::listener::Listener;
 use crate::users::Users;
-use crate::web::{self, Web};
+use crate::web::Web;
 
 /// Creates a node's environment for its data directory.
 pub(super) type OpenEnvironment<'a> = Box<dyn FnOnce(&Path) -> Result<Environment, Error> + 'a>;
@@ -60,13 +59,13 @@ impl NodeBuilder {
     pub(super) fn begin(&self, open: OpenEnvironment<'_>) -> Result<Node, Error> {
         check_engine()?;
         self.check()?;
+        let functions = ferrolite_sql::Functions::new(self.functions.clone())
+            .map_err(|error| Error::Options(error.to_string()))?;
+        let options = self.own_options(&functions)?;
         let (layer, encryption) = self.encryption.apply(&self.directory)?;
         let path = self.directory.clone();
         let directory = DataDirectory { path, layer };
         self.check_address(&directory)?;
-        let functions = ferrolite_sql::Functions::new(self.functions.clone())
-            .map_err(|error| Error::Options(error.to_string()))?;
-        let http = web::Settings::new(&self.options, self.serves_http)?;
         let (source, optional) = (self.certificates.clone(), self.tls_optional);
         let certificates = Certificates::read(source, optional, &self.address, &self.options)?;
         let network = Network::new(ThreadPlan::new(&self.options))?;
@@ -94,7 +93,7 @@ impl NodeBuilder {
         } = NodeCore::new(core::Parts {
             id: self.id,
             address: &address,
-            options: &self.options,
+            options: &options,
             environment: environment.through(&directory.layer),
             bootstraps: self.bootstrap && awaited.is_none(),
             discovers_first: joins,
@@ -115,6 +114,9 @@ impl NodeBuilder {
         let driver = Arc::clone(&handle.driver);
         let following = Arc::clone(&handle.following);
         let spare_record = spare::read_record(&handle);
+        let logged = handle.status().configuration;
+        self.check_settings(&store, logged.as_ref().filter(|_| spare_record.is_none()))?;
+        let election_timeout = store.settings.options().election_timeout().1;
         let role = spare_record
             .as_ref()
             .map_or(handle.role(), |record| record.role(self.id));
@@ -132,7 +134,7 @@ impl NodeBuilder {
         let members = spare_record
             .as_ref()
             .map(|it| it.members.clone())
-            .or(handle.status().configuration);
+            .or(logged);
         self.refuse_copy(&handle, members.as_ref(), &address, (&runtime, &calls))?;
         runtime.spawn(boxed(calls.watch_stalls()));
         let peering = Arc::new(Peering {
@@ -203,31 +205,22 @@ impl NodeBuilder {
             &mut node.shipping.0,
         )?;
         node.backup.clone_from(&backup);
-        let settings = [
-            (Setting::Tls, certificates.is_some(), &self.tls_choice),
-            (Setting::Backup, backup.is_some(), &self.backup_choice),
-        ];
-        let settings = Arc::new(SettingsRecord::open(handle.store.directory(), settings));
-        let backup_health =
-            BackupHealth::new(handle.clone(), backup.clone(), Arc::clone(&settings));
-        let backup_health = Arc::new(backup_health);
-        runtime.spawn(boxed(
-            Arc::clone(&backup_health).watch(self.options.election_timeout().1),
-        ));
+        let backup_health = Arc::new(BackupHealth::new(handle.clone(), backup.clone()));
+        runtime.spawn(boxed(Arc::clone(&backup_health).watch()));
         let heartbeats = Arc::<HeartbeatSenders>::default();
         let users = Arc::new(Users::new(
             handle.clone(),
             Arc::clone(&node.calls),
-            self.options.jwt_audiences.clone(),
             listeners.iter().chain(&self.web).map(Listener::address),
         )?);
         if let Some(record) = spare_record.as_ref().filter(|_| handle.status().is_spare) {
             users.resume_as_spare(record.has_users);
         }
+        handle
+            .store
+            .settings
+            .observe(&users, Users::follow_settings);
         runtime.spawn(boxed(Arc::clone(&users).keep()));
-        if encryption.is_some() && self.options.has_plain_backup() {
-            log::warn!("the data directory is encrypted, but the backup is not; add --backup-key");
-        }
         let context = Arc::new(Context {
             encryption,
             requests: AtomicU64::new(0),
@@ -242,7 +235,6 @@ impl NodeBuilder {
             users,
             backup,
             backup_health,
-            settings,
         });
         node.endpoint.get_or_init(|| Endpoint {
             context: Arc::clone(&context),
@@ -253,7 +245,7 @@ impl NodeBuilder {
         if let Some(certificates) = certificates {
             runtime.spawn(boxed(certificates.keep()));
         }
-        let web = http.map(|settings| Arc::new(Web::new(Arc::clone(&context), settings)));
+        let web = Web::new(Arc::clone(&context));
         node.web.clone_from(&web);
         if let Some(web) = &web {
             runtime.spawn(boxed(web.remember()));
@@ -290,7 +282,7 @@ impl NodeBuilder {
                 .collect(),
             clients: ferrolite_client::Builder::default().host(Arc::new(anonymous)),
             may_ask_members,
-            election_timeout: self.options.election_timeout().1,
+            election_timeout,
             record: spare_record,
         };
         runtime.spawn(boxed(spare.run()));
@@ -330,7 +322,7 @@ impl NodeBuilder {
             servers: self.join.clone(),
             clients,
             command,
-            time_limit: self.options.election_timeout().1 * rediscovery::INITIAL_DELAY_TIMEOUTS,
+            time_limit: election_timeout * rediscovery::INITIAL_DELAY_TIMEOUTS,
         };
         runtime.spawn(boxed(rediscovery.run()));
         Ok(node)

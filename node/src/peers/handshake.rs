@@ -24,9 +24,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::{ClusterId, Configuration, Index, NodeId, Position};
 use tokio::sync::watch;
 
+use crate::messages::REQUIRED_CAPABILITIES;
 use crate::messages::announcements::{Announcement, Version};
 use crate::messages::history::{position, put_positions};
-use crate::messages::{HAS_BACKUP, REQUIRED_CAPABILITIES};
 use crate::storage::proof::superblock::Run;
 
 const MAGIC: &[u8; 4] = b"FRLP";
@@ -183,7 +183,6 @@ impl Hello {
         Announcement {
             version: self.version.clone(),
             cluster_version: self.cluster_version,
-            has_backup: self.capabilities & HAS_BACKUP != 0,
         }
     }
 

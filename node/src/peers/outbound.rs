@@ -34,9 +34,7 @@ use super::send_queue::SendQueue;
 use crate::buffers::Buffers;
 use crate::certificates::{explain_tls_error, has_certificate};
 use crate::liveness::Redial;
-use crate::messages::{
-    AUTOMATIC_ROLE, HAS_BACKUP, IS_RESPONSE, LACKS_BACKUP, REQUIRED_CAPABILITIES, announcements,
-};
+use crate::messages::{AUTOMATIC_ROLE, IS_RESPONSE, REQUIRED_CAPABILITIES, announcements};
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
@@ -233,12 +231,8 @@ impl Outbound {
             0
         };
         let response = if responds { IS_RESPONSE } else { 0 };
-        let backup = match self.handle.store.has_backup() {
-            true => HAS_BACKUP,
-            false => LACKS_BACKUP,
-        };
         let hello = Hello {
-            capabilities: REQUIRED_CAPABILITIES | role | backup | response,
+            capabilities: REQUIRED_CAPABILITIES | role | response,
             cluster: *self.identity.cluster.borrow(),
             from: self.identity.id,
             to: self.to,

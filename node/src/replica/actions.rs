@@ -14,6 +14,7 @@ impl Replica {
     pub(super) fn act(&mut self, now: u64, peers: &mut dyn Transport) {
         self.watch_proof(now);
         self.redial(now, peers);
+        self.follow_settings(now);
         self.advance_changes(now);
         self.advance_transfers(now);
         loop {
@@ -31,6 +32,7 @@ impl Replica {
             for action in actions {
                 self.perform(now, action, peers);
             }
+            self.follow_settings(now);
             self.advance_changes(now);
         }
         self.send_paced(now, peers);
@@ -100,6 +102,7 @@ impl Replica {
                     .configurations
                     .retain(|(known, _)| *known < index);
                 self.files.configurations.push((index, configuration));
+                self.settings.has_changed = true;
             }
             Action::ConfigurationCommitted { index } => self.configuration_committed(index),
             Action::ReadSnapshot {

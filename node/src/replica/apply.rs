@@ -1,7 +1,8 @@
 //! Applies committed log entries, and tracks their effect on the databases.
 
+pub(super) mod settings;
+
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::{Entry, EntryKind, Event as Input, Index};
 use ferrolite_wal::frames::PartHeader;
@@ -83,9 +84,6 @@ impl Replica {
                     let bytes = u64::from(pages) * u64::from(part.page_size);
                     let counters = &self.node.store.counters;
                     counters.sizes.note(&part.database, entry.index, bytes);
-                    counters
-                        .last_write_term
-                        .store(entry.term, Ordering::Relaxed);
                 }
                 if is_deletion {
                     self.node.store.counters.statements.forget(&part.database);

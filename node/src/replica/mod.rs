@@ -60,6 +60,7 @@ use std::sync::Arc;
 use ferrolite_consensus::{ClusterId, Index, NodeId, Raft, Term};
 use tokio::sync::{oneshot, watch};
 
+use self::apply::settings::Exchange;
 use self::connections::Connections;
 use self::deletion::purge::Purge;
 use self::divergence::history::History;
@@ -145,6 +146,7 @@ pub(crate) struct Replica {
     bootstrap: Bootstrap,
     health: Health,
     preference: Preference,
+    settings: Exchange,
     pending_purge: Purge,
 
     /// Outgoing messages other than Raft's.
@@ -208,11 +210,15 @@ impl Replica {
             bootstrap: parts.bootstrap,
             health: Health::new(options.weight),
             preference: Preference::new(options),
+            settings: Exchange::default(),
             pending_purge: Purge::new(past.deletion),
             messages: Vec::new(),
             read_through: 0,
             confirmed_at: None,
         };
+        if let Some(configuration) = replica.raft.configuration().cloned() {
+            replica.adopt_settings(&configuration);
+        }
         replica.node.following.admit();
         // The previous process may have kept more log than needed, and on a full disk no checkpoint can run before
         // space is freed.

@@ -167,9 +167,6 @@ impl Replica {
                                 frame: last_frame,
                                 index: last_index,
                             };
-                            // The client may learn of the write, and stop the node, before the write is applied.
-                            let written = &self.node.store.counters.last_write_term;
-                            written.store(self.term, Ordering::Relaxed);
                             database.committed(number, last, began, db_size);
                         }
                     }

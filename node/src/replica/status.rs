@@ -37,7 +37,8 @@ impl Replica {
         );
         let view = self.spare_view();
         let leader = view.map_or(self.leader, |view| view.leader);
-        let leader = leader.filter(|_| self.halted.is_none());
+        let leader =
+            leader.filter(|id| self.halted.is_none() && (leads || !self.awaits_settings(*id)));
         let configuration = view.map(|view| &view.members);
         let configuration = configuration.or(self.raft.configuration());
         let address = |id| {

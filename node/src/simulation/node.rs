@@ -84,7 +84,6 @@ pub struct Greeting {
     leaves_role: bool,
     /// A real node learns these by connecting back.
     members: Option<Configuration>,
-    has_backup: bool,
 }
 
 /// What a node finds at a member's known address when the member calls from another.
@@ -362,7 +361,6 @@ impl SimNode {
             cluster: *self.cluster.borrow(),
             leaves_role: self.leaves_role,
             members: self.handle.status.borrow().configuration.clone(),
-            has_backup: self.handle.store.has_backup(),
         }
     }
 
@@ -403,7 +401,6 @@ impl SimNode {
         let announcement = Announcement {
             version: None,
             cluster_version: CLUSTER_VERSION,
-            has_backup: peer.has_backup,
         };
         self.handle.announcements.note(peer.id, announcement);
         self.handle.send(Event::PeerAt {

@@ -179,11 +179,6 @@ fn decode(bytes: &[u8]) -> Option<Vec<(Index, u64)>> {
 }
 
 impl Store {
-    /// Whether a backup is configured on this node.
-    pub(crate) fn has_backup(&self) -> bool {
-        self.times.is_some()
-    }
-
     /// Records that everything up to `index` is committed now.
     pub(crate) fn note_commit(&self, index: Index) {
         if let Some(times) = &self.times {

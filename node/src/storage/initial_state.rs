@@ -98,7 +98,11 @@ impl Store {
         let member = Member::new(id, Role::Voter, address).with_incarnation(self.incarnation());
         let configuration = Configuration::new(vec![member]).map_err(consensus::Error::from)?;
         let cluster = random_cluster(self.random())?;
-        let (state, first) = bootstrap(cluster, &configuration.raised_to(CLUSTER_VERSION));
+        let records = self.settings.first_records(&configuration);
+        let configuration = configuration
+            .raised_to(CLUSTER_VERSION)
+            .with_records(records);
+        let (state, first) = bootstrap(cluster, &configuration.map_err(consensus::Error::from)?);
         // Write the entry first: a crash in between leaves a directory without a cluster, which bootstraps again.
         self.log.append(&[record(&first)])?;
         self.log.sync()?;

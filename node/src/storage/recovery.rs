@@ -27,7 +27,7 @@ use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::messages::announcements::CLUSTER_VERSION;
 use crate::options::Options;
-use crate::settings_record::Record as Settings;
+use crate::settings::arguments;
 use crate::storage::log_writer::record;
 use crate::storage::{
     self, dqlite_migration, identity, initial_state, inspection, recovered_members,
@@ -140,13 +140,10 @@ impl DataDirectory {
         if !identity::is_data_directory(self.path()) {
             return Ok(Vec::new());
         }
-        let record = Settings::read(&*self.lock()?)
+        let record = arguments::read(&*self.lock()?)
             .map_err(|error| Error::io("reading the recorded settings", error))?;
-        let settings = record.settings.into_iter();
-        let settings = settings.map(|(setting, arguments)| RecordedSetting {
-            name: setting.name(),
-            arguments,
-        });
+        let settings = record.into_iter().rev();
+        let settings = settings.map(|(name, arguments)| RecordedSetting { name, arguments });
         Ok(settings.collect())
     }
 

@@ -37,6 +37,7 @@ use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::metrics::Counters;
 use crate::options::Options;
+use crate::settings::Settings;
 use crate::storage::anchors::Anchors;
 use crate::storage::backup_hold::BackupHold;
 use crate::storage::capacity::Capacity;
@@ -125,15 +126,13 @@ pub(crate) struct Store {
     pub(crate) backup_hold: BackupHold,
     ids: TransactionIds,
     process_id: u64,
-    max_transaction_bytes: u64,
+    pub(crate) settings: Settings,
     pub(crate) memory: MemoryPlan,
     /// The application's SQL functions. They are set before a database is opened.
     pub(crate) functions: OnceLock<ferrolite_sql::Functions>,
     pub(crate) thresholds: Thresholds,
     /// The shared budget of the page caches of all sessions.
     pub(crate) caches: Arc<Caches>,
-    /// Readers whose snapshots pin more log than this are aborted.
-    pub(crate) reader_log_bytes: u64,
     /// Holds the lock on the directory for as long as the store lives.
     root: Arc<dyn Backend>,
     random: Arc<dyn Random>,
@@ -250,12 +249,11 @@ impl Store {
             ids: TransactionIds::new(process_id),
             process_id,
             counters: Counters::new(options.slow_statement_time),
-            max_transaction_bytes: options.max_transaction_bytes,
+            settings: Settings::new(id, options),
             functions: OnceLock::new(),
             thresholds: Thresholds::new(options.tiny_thresholds).without(&options.disabled_routes),
             caches: Arc::new(Caches::new(memory.cache_bytes - shared_bytes)),
             memory,
-            reader_log_bytes: options.reader_log_bytes,
             root,
             random,
             engine,
@@ -581,11 +579,16 @@ impl Store {
             page_size: self.page_size,
         };
         let spill_name = self.next_file.fetch_add(1, Ordering::Relaxed).to_string();
-        let view = WalView::new(self.page_size, self.max_transaction_bytes, Box::new(source))
-            .with_spill(
-                Arc::new(SpillFile::new(Arc::clone(&self.spill), spill_name)),
-                self.thresholds.spill_bytes,
-            );
+        let options = self.settings.options();
+        let view = WalView::new(
+            self.page_size,
+            options.max_transaction_bytes,
+            Box::new(source),
+        )
+        .with_spill(
+            Arc::new(SpillFile::new(Arc::clone(&self.spill), spill_name)),
+            self.thresholds.spill_bytes,
+        );
         let path = file.path().to_owned();
         let surroundings = self.engine.clone().map(|engine| engine.0);
         self.functions()
@@ -598,7 +601,7 @@ impl Store {
                     Arc::new(view),
                 )
             })
-            .inspect(|database| database.set_limits(self.memory.statement_limits.clone()))
+            .inspect(|database| database.set_limits(self.memory.statement_limits(&options)))
             .map(|database| (database, state))
     }
 
@@ -611,7 +614,7 @@ impl Store {
         /// A schema of this size needs no charge, so that a busy node can still open its databases.
         const SMALL_BYTES: u64 = 1 << 20;
 
-        if self.memory.statement_limits.resources.is_none() {
+        if self.memory.resources.is_none() {
             return Ok(None);
         }
         let bytes = Some(ferrolite_sql::schema_footprint(file)).filter(|it| *it > SMALL_BYTES);

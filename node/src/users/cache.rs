@@ -81,20 +81,45 @@ impl Users {
         origin: Origin,
     ) {
         let mut directory = directory(rows.clone());
-        directory.accept_audiences(self.audiences.clone());
         if !verification::IS_SUPPORTED && !directory.is_empty() && !self.has_loaded_users() {
             log::warn!(
                 "{}; clients that must log in are refused",
                 Refused::Unsupported
             );
         }
-        self.known.send_replace(Arc::new(LoadedUsers {
-            directory: Some(directory),
-            changed,
-            rows,
-            version,
-            origin,
-        }));
+        self.known.send_modify(|known| {
+            directory.accept_audiences(self.audiences());
+            *known = Arc::new(LoadedUsers {
+                directory: Some(directory),
+                changed,
+                rows,
+                version,
+                origin,
+            });
+        });
+        self.verifier.clear();
+    }
+
+    fn audiences(&self) -> Vec<String> {
+        self.handle.store.settings.options().jwt_audiences.clone()
+    }
+
+    /// Applies the cluster's current audiences to the loaded users.
+    pub(crate) fn follow_settings(&self) {
+        self.known.send_if_modified(|known| {
+            if known.rows.is_empty() {
+                return false;
+            }
+            let (mut directory, rows) = (directory(known.rows.clone()), known.rows.clone());
+            directory.accept_audiences(self.audiences());
+            let directory = Some(directory);
+            *known = Arc::new(LoadedUsers {
+                directory,
+                rows,
+                ..**known
+            });
+            true
+        });
         self.verifier.clear();
     }
 

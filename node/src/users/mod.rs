@@ -49,8 +49,6 @@ pub(crate) struct Users {
     handle: Handle,
     /// Connects to other members, and has the node's certificates.
     calls: Arc<Connector>,
-    /// Accepted values of a signed token's `aud` claim.
-    audiences: Vec<String>,
     /// Clients that are not users must present a certificate.
     requires_certificates: bool,
     /// A listening address that is reachable from other machines.
@@ -93,7 +91,6 @@ impl Users {
     pub(crate) fn new<'a>(
         handle: Handle,
         calls: Arc<Connector>,
-        audiences: Vec<String>,
         addresses: impl IntoIterator<Item = &'a str>,
     ) -> Result<Self, Error> {
         let changed = *handle.store.users_changed.borrow();
@@ -113,7 +110,6 @@ impl Users {
             reading: tokio::sync::Mutex::default(),
             verifier: Verifier::new()?,
             calls,
-            audiences,
             handle,
         })
     }

@@ -7,22 +7,11 @@ use bytes::Bytes;
 use ferrolite_socket::Socket;
 
 use crate::context::Context;
-use crate::error::Error;
-use crate::options::Options;
 use crate::users::Caller;
 
 /// The response to HTTP requests.
 pub(crate) const DISABLED: &str =
     "this node was built without the `http` feature of ferrolite-node; use a dqlite client";
-
-/// There is never a server to configure.
-pub(crate) enum Settings {}
-
-impl Settings {
-    pub(crate) fn new(_: &Options, _: bool) -> Result<Option<Self>, Error> {
-        Ok(None)
-    }
-}
 
 #[derive(Debug)]
 pub(crate) struct Web(Never);
@@ -31,8 +20,12 @@ pub(crate) struct Web(Never);
 enum Never {}
 
 impl Web {
-    pub(crate) fn new(_: Arc<Context>, settings: Settings) -> Self {
-        match settings {}
+    pub(crate) fn new(_: Arc<Context>) -> Option<Arc<Self>> {
+        None
+    }
+
+    pub(crate) fn is_enabled(&self) -> bool {
+        match self.0 {}
     }
 
     pub(crate) fn remember(&self) -> std::future::Pending<()> {

@@ -35,7 +35,7 @@ pub(super) async fn export(
     reads: ReadConsistency,
     file: &mut impl Chunks,
 ) -> Result<(), Failure> {
-    let (handle, busy_timeout) = (&context.handle, context.options.busy_timeout);
+    let (handle, busy_timeout) = (&context.handle, context.settings().busy_timeout);
     let copied = match staleness(reads) {
         None => Export::newest(handle, name, busy_timeout).await,
         Some(staleness) => {
@@ -83,7 +83,7 @@ pub(super) async fn import(
         uploaded.push(&chunk).await.map_err(http_failure)?;
     }
     let imported = uploaded
-        .import(name, user, context.options.busy_timeout)
+        .import(name, user, context.settings().busy_timeout)
         .await;
     Ok(imported.map_err(http_failure)?)
 }

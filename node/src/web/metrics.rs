@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::metrics::log_queue::LogQueue;
 use crate::metrics::{HistogramSnapshot, Statements};
 use crate::replica::handle::Handle;
-use crate::settings_record::Setting;
+use crate::settings::table::SETTINGS;
 use crate::storage::store::Store;
 use crate::sys::process;
 
@@ -321,20 +321,24 @@ fn of_webhook(handle: &Handle) -> Vec<Option<Family>> {
     ]
 }
 
-/// The [missing settings](crate::settings_record), encryption, and the [health of the backup](crate::backup_health).
+/// The disputed [settings](crate::settings), encryption, and the [health of the backup](crate::backup_health).
 fn of_protection(context: &Context) -> Vec<Option<Family>> {
-    let missing = Setting::ALL.map(|setting| {
-        let is_missing = context.settings.missing().contains(&setting);
-        sample(&[("setting", &setting.name())], is_missing.into())
-    });
+    let disputed = context.disputed_settings();
+    let missing = SETTINGS
+        .iter()
+        .map(|it| sample(&[("setting", &it.name)], disputed.contains(&it.name).into()));
     let backup = context.backup_health.assess();
     let behind = backup.map(|it| it.behind.as_secs_f64());
     let has_stopped = backup.map(|it| it.stop.is_some());
     vec![
-        gauge("ferrolite_setting_missing", Vec::from(missing)).help("1 if this node had the setting at an earlier start, and its removal was not confirmed."),
-        gauge("ferrolite_encrypted", context.encryption.is_some()).help("1 if this node's data directory is encrypted."),
-        gauge("ferrolite_backup_behind_seconds", behind).help("Age of the oldest committed write that is not in the backup."),
-        gauge("ferrolite_backup_stopped", has_stopped).help("1 while committed writes do not reach the backup, for any reason."),
+        gauge("ferrolite_setting_missing", Vec::from_iter(missing))
+            .help("1 if the members disagree on this setting of the cluster."),
+        gauge("ferrolite_encrypted", context.encryption.is_some())
+            .help("1 if this node's data directory is encrypted."),
+        gauge("ferrolite_backup_behind_seconds", behind)
+            .help("Age of the oldest committed write that is not in the backup."),
+        gauge("ferrolite_backup_stopped", has_stopped)
+            .help("1 while committed writes do not reach the backup, for any reason."),
     ]
 }
 

@@ -22,46 +22,23 @@ mod session;
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use ferrolite_http::{Browsers, Compatibility, Options, Server};
+use ferrolite_http::{Options, Server};
 use ferrolite_socket::Socket;
 
 use self::gate::Gate;
 use self::node_adapter::NodeAdapter;
 use self::overview::History;
 use crate::context::Context;
-use crate::error::Error;
 use crate::replica::handle::Handle;
 use crate::users::{Caller, Users};
 
 /// The response to HTTP requests if the node has no server.
 pub(crate) const DISABLED: &str =
-    "HTTP is disabled on this node; use a dqlite client, or start the node without --no-http";
-
-/// The validated settings of the HTTP server.
-pub(crate) struct Settings(Browsers, Compatibility);
-
-impl Settings {
-    /// Returns `None` if the node serves no HTTP.
-    pub(crate) fn new(
-        options: &crate::options::Options,
-        is_enabled: bool,
-    ) -> Result<Option<Self>, Error> {
-        let browsers = Browsers::new(&options.allowed_origins, &options.allowed_hosts);
-        let browsers = browsers.map_err(Error::Options)?;
-        let mut compatibility =
-            Compatibility::default().with_rqlite_foreign_keys_off(options.rqlite_foreign_keys_off);
-        if let Some(domain) = &options.tenant_domain {
-            compatibility = compatibility
-                .with_tenant_domain(domain)
-                .map_err(Error::Options)?;
-        }
-        Ok(is_enabled.then_some(Self(browsers, compatibility)))
-    }
-}
+    "HTTP is disabled on this node; use a dqlite client, or run `ferrolite settings unset no-http`";
 
 /// The HTTP server of a node.
 pub(crate) struct Web {
@@ -71,6 +48,7 @@ pub(crate) struct Web {
     history: Arc<History>,
     /// The bytes written to all clients, by which the shutdown sees whether responses still make progress.
     written: Arc<AtomicU64>,
+    is_enabled: AtomicBool,
 }
 
 impl fmt::Debug for Web {
@@ -80,27 +58,53 @@ impl fmt::Debug for Web {
 }
 
 impl Web {
-    pub(crate) fn new(context: Arc<Context>, Settings(browsers, compatibility): Settings) -> Self {
+    /// Returns `None` only in a build without HTTP.
+    #[allow(clippy::unnecessary_wraps)]
+    pub(crate) fn new(context: Arc<Context>) -> Option<Arc<Self>> {
         let users = Arc::clone(&context.users);
         let (handle, history) = (context.handle.clone(), Arc::<History>::default());
         let mut options = Options::default();
         // An idle stream may block writers for as long as any other client.
-        let idle = context.options.idle_writer;
+        let idle = context.settings().idle_writer;
         if !idle.is_zero() {
             options.limits.stream = idle;
         }
         let pool = Arc::<pool::Pool>::default();
         let view = NodeAdapter::new(context, Arc::clone(&pool), Arc::clone(&history));
-        let server = Server::with_compatibility(Arc::new(view), options, browsers, compatibility);
+        let server = Server::new(Arc::new(view), options);
         pool.notice
             .get_or_init(|| Box::new(server.large_allocation_notice()));
-        Self {
+        let web = Arc::new(Self {
             server,
             handle,
             users,
             history,
             written: Arc::default(),
-        }
+            is_enabled: AtomicBool::new(false),
+        });
+        web.handle
+            .store
+            .settings
+            .observe(&web, Self::follow_settings);
+        Some(web)
+    }
+
+    fn follow_settings(&self) {
+        let options = self.handle.store.settings.options();
+        let applied = crate::settings::of_http(&options)
+            .map(|(browsers, compatibility)| self.server.reconfigure(browsers, compatibility))
+            .inspect_err(
+                |reason| log::error!(reason:%; "cannot use the cluster's settings; disabling HTTP"),
+            );
+        self.is_enabled.store(
+            applied.is_ok() && !options.is_http_disabled,
+            Ordering::Relaxed,
+        );
+    }
+
+    /// Whether the settings allow new connections.
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.is_enabled.load(Ordering::Relaxed)
     }
 
     /// Records the recent history for the status page, for as long as the node runs.

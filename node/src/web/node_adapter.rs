@@ -229,7 +229,7 @@ impl Node for NodeAdapter {
 
     fn latency(&self) -> Duration {
         // See `Options::latency`.
-        self.context.options.heartbeat() / 10
+        self.context.settings().heartbeat() / 10
     }
 
     async fn remove(&self, member: u64) -> Result<(), Failure> {

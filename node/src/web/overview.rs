@@ -352,10 +352,10 @@ const ADVICE: &[(&str, &str)] = &[
     ),
 ];
 
-/// The [health of the backup](crate::backup_health) and the [missing settings](crate::settings_record).
+/// The [health of the backup](crate::backup_health) and the disputed [settings](crate::settings).
 pub(super) fn protection(context: &Context) -> Protection {
     let mut protection = Protection::default();
-    let missing = context.settings.missing_names().into_iter();
+    let missing = context.disputed_settings().into_iter();
     protection.missing_settings = missing.map(str::to_owned).collect();
     protection.backup = context.backup_health.assess().map(|assessment| {
         let mut backup = BackupState::default();

@@ -128,7 +128,7 @@ impl WebSession {
             name,
             level: level(permit.rights()),
             staleness,
-            busy_timeout: context.options.busy_timeout,
+            busy_timeout: context.settings().busy_timeout,
             interrupts: Arc::clone(&interrupts),
         };
         let database = ClientDatabase::open(&context.handle, options, Create::OnWrite).await?;

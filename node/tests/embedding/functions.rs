@@ -261,7 +261,11 @@ async fn each_node_has_its_own_functions() {
     assert!(warnings.lock().unwrap().is_empty());
 
     let third = Node::builder(3, "127.0.0.1:0", directory.path().join("3"));
-    let third = third.join([first.address()]).start().await.unwrap();
+    let third = third.join([first.address()]);
+    let refusal = third.clone().start().await.unwrap_err().to_string();
+    assert!(refusal.contains("Define the same functions"), "{refusal}");
+    client.remove(3).await.unwrap();
+    let third = third.change_setting("functions").start().await.unwrap();
     let transfer = async {
         // The new member has to become a voter first.
         while client.transfer(3).await.is_err() {

@@ -209,8 +209,9 @@ async fn a_backup_survives_a_leader_without_one() {
     let mut options = Options::default();
     options.backup = Some(config.clone());
     let first = full(&directory.path().join("1"), options).await;
-    let mut node = second(&first, &directory.path().join("2")).await;
     let app = client(first.address()).await;
+    app.change_setting("backup", None).await.unwrap();
+    let mut node = second(&first, &directory.path().join("2")).await;
     app.execute(TABLE, params![]).await.unwrap();
     let restore = async || {
         let aside = tempfile::tempdir().unwrap();

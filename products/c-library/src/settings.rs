@@ -108,6 +108,13 @@ impl Identity {
         let address = settings.actual(&self.address);
         let node = Node::builder(self.id, address, self.files())
             .options(settings.options.clone())
+            // The C interface has another default, so a node that enables role management must not inherit that.
+            .named_options(
+                settings
+                    .options
+                    .manage_roles
+                    .then_some("no-role-management"),
+            )
             .listen(settings.listener.clone())
             .any_addresses()
             .take_over(&self.directory);

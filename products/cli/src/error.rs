@@ -93,6 +93,11 @@ pub enum Error {
     /// Committed writes do not reach the continuous backup, for this reason.
     #[error("the backup has stopped: {0}")]
     BackupStopped(String),
+    /// The members have different values of these settings.
+    #[error(
+        "the nodes disagree on {0}; `ferrolite settings` shows the values. Start all nodes with the same, or choose one with `ferrolite settings set`"
+    )]
+    SettingsDisputed(String),
     /// The webhook delivers none of the databases, as this message explains.
     #[error("{0}")]
     WebhookUnused(String),

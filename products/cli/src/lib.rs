@@ -26,6 +26,7 @@ mod report;
 #[path = "../../../lib/client/tests/client/scripted/mod.rs"]
 mod scripted;
 mod servers;
+mod settings;
 mod shell;
 mod spelling;
 mod statements;
@@ -71,6 +72,8 @@ pub enum Command {
     Cluster(cluster::ClusterArgs),
     /// Show the health of the cluster and its nodes
     Status(status::StatusArgs),
+    /// Show or change the settings that all nodes share
+    Settings(settings::SettingsArgs),
     /// Import an SQLite file, an SQL dump, or a CSV, JSON or xlsx table
     #[command(visible_alias = "restore")]
     Import(Box<ImportArgs>),
@@ -102,6 +105,7 @@ pub fn run(command: Command) -> Started<'static> {
         Command::Shell(args) => shell::run(args.into()),
         Command::Cluster(args) => Box::pin(cluster::run(args)),
         Command::Status(args) => Box::pin(status::run(args)),
+        Command::Settings(args) => Box::pin(settings::run(args)),
         Command::Import(args) => import(*args),
         Command::ImportDqlite(args) => Box::pin(transfer::dqlite::run(args)),
         Command::Export(args) => Box::pin(transfer::export::run(args, false)),

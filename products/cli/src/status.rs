@@ -43,8 +43,8 @@ applied, and \"free\" is its free disk space. Without a leader, the membership i
 know it.
 
 The exit status is 0 if a majority of the voters is reachable and agrees on the leader. It is 1 otherwise, and also \
-if there are two leaders, the nodes belong to different clusters, the continuous backup has stopped, or a webhook \
-ignores all databases.")]
+if there are two leaders, the nodes belong to different clusters, the continuous backup has stopped, a webhook \
+ignores all databases, or the nodes disagree on a setting.")]
 pub struct StatusArgs {
     /// Where the cluster is.
     #[command(flatten)]
@@ -121,8 +121,13 @@ impl Status {
         if let Some(reason) = webhook::unused(states(&self.probe)) {
             return Err(Error::WebhookUnused(reason.to_owned()));
         }
-        let stop = backup_states(&self.probe).stop();
-        stop.map_or(Ok(()), |(reason, _)| Err(Error::BackupStopped(reason)))
+        let states = backup_states(&self.probe);
+        if let Some((reason, _)) = states.stop() {
+            return Err(Error::BackupStopped(reason));
+        }
+        states
+            .disputed_settings()
+            .map_or(Ok(()), |names| Err(Error::SettingsDisputed(names)))
     }
 }
 

@@ -97,7 +97,13 @@ async fn a_leader_without_the_option() {
     cluster.join(3).await;
     cluster.leader_among(&[2]).await;
     backed_up(&cluster).await;
-    is_running(&mut cluster, 1).await;
+    status(&cluster, 1, "backed up to")
+        .await
+        .failed_with("disagree on backup");
+    eventually("no stop", async || {
+        (metric(&first, "backup_stopped") == Some(0.0)).then_some(())
+    })
+    .await;
 
     cluster.promote(3).await;
     cluster.node(2).kill();
@@ -107,34 +113,25 @@ async fn a_leader_without_the_option() {
         is_stopped(&mut cluster, id, &reason).await;
     }
     cluster.node(2).start(&options).await;
+    cluster.leader_among(&[2]).await;
+    for id in [1, 3] {
+        assert!(cluster.node(id).terminate().await.success());
+        cluster.node(id).start(&options).await;
+    }
     is_running(&mut cluster, 3).await;
 }
 
-/// No node has the option any more, so only the data directory knows that there was a backup.
+/// A restart without the option is refused, unless it confirms the end of the backup.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_without_the_option() {
-    let (mut cluster, bucket) = single_node("100").await;
-    let restart = async |cluster: &mut Cluster, options: &[&str]| {
-        assert!(cluster.node(1).terminate().await.success());
-        cluster.node(1).start(options).await;
-    };
-    restart(&mut cluster, &[]).await;
-    status(
-        &cluster,
-        0,
-        "node 1 was restarted without the backup settings",
-    )
-    .await;
-    sql(&cluster, "app", "INSERT INTO t VALUES (1)").await;
-    for _ in 0..2 {
-        restart(&mut cluster, &[]).await;
-        is_stopped(&mut cluster, 1, "the leader, node 1, runs without --backup").await;
-    }
-    restart(&mut cluster, &bucket.options("100")).await;
-    is_running(&mut cluster, 1).await;
+    let (mut cluster, _bucket) = single_node("100").await;
+    assert!(cluster.node(1).terminate().await.success());
+    cluster.node(1).spawn(&[]);
+    assert_eq!(cluster.node(1).ended().await.code(), Some(2));
     for options in [&["--no-backup"][..], &[]] {
-        restart(&mut cluster, options).await;
+        cluster.node(1).start(options).await;
         sql(&cluster, "app", "INSERT INTO t VALUES (2)").await;
         assert!(!status(&cluster, 0, "").await.out.contains("backup"));
+        assert!(cluster.node(1).terminate().await.success());
     }
 }

@@ -3,6 +3,7 @@
 mod health;
 mod recent_restore;
 mod settings;
+mod shared_settings;
 
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::{get, metric, run, status};
+use super::run;
 use crate::harness::{Cluster, eventually, finished, text};
 
 /// Issues a certificate for the loopback address, and returns the options that nodes and clients share.
@@ -20,7 +20,7 @@ async fn tls_options(cluster: &Cluster) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_tls_is_reported_until_it_is_confirmed() {
+async fn lost_tls_is_refused_until_it_is_confirmed() {
     let mut cluster = Cluster::start(0).await;
     let tls = tls_options(&cluster).await;
     let tls: Vec<&str> = tls
@@ -29,28 +29,17 @@ async fn lost_tls_is_reported_until_it_is_confirmed() {
         .chain(["--bootstrap"])
         .collect();
     cluster.add(1).start(&tls).await;
-    for (options, is_missing) in [
-        (&[][..], true),
-        (&["--log-level", "error", "--no-backup"], true),
-        (&["--no-tls"], false),
-        (&[], false),
-    ] {
-        let mut node = cluster.node(1);
-        node.kill();
-        let (before, address) = (node.log().len(), node.address.clone());
+    let mut node = cluster.node(1);
+    node.kill();
+    for options in [&[][..], &["--log-level", "error", "--no-backup"]] {
+        let before = node.log().len();
+        node.spawn(options);
+        assert_eq!(node.ended().await.code(), Some(2));
+        assert!(node.log()[before..].contains("--no-tls"));
+    }
+    for options in [&["--no-tls"][..], &[]] {
         node.start(options).await;
-        let warning = "warning: this node had TLS, but was started without it";
-        assert_eq!(
-            node.log()[before..].contains(warning),
-            is_missing,
-            "{options:?}"
-        );
-        let gauge = metric(&address, r#"setting_missing{setting="tls"}"#);
-        assert_eq!(gauge, Some(is_missing.into()));
-        let finding = "ode 1 was restarted without the TLS settings";
-        assert_eq!(get(&address, "/overview").contains(finding), is_missing);
-        let printed = status(&cluster, 0, if is_missing { finding } else { "" }).await;
-        assert_eq!(printed.out.contains(finding), is_missing);
+        node.kill();
     }
 }
 

@@ -131,6 +131,16 @@ impl Config {
         }
     }
 
+    /// Returns a number that tells the encryption secret from others, in any cluster. Testing a guess against it takes as long as
+    /// deriving a key.
+    ///
+    /// # Errors
+    /// Same as [`codec`](Self::codec).
+    pub fn key_fingerprint(&self) -> Result<Option<u32>, Error> {
+        let fingerprint = self.codec(Cluster(0))?.key().map(Key::fingerprint);
+        Ok(fingerprint.map(|[a, b, c, d, ..]| u32::from_be_bytes([a, b, c, d])))
+    }
+
     /// Creates the codec for a cluster's objects. With encryption, the key derivation takes a few tenths of a second.
     ///
     /// # Errors
@@ -195,6 +205,20 @@ impl fmt::Display for Store {
             Some(endpoint) => write!(f, " at {endpoint}"),
             None => Ok(()),
         }
+    }
+}
+
+/// Writes a [`duration`] in the largest unit that keeps it exact.
+#[must_use]
+pub fn duration_text(duration: Duration) -> String {
+    let units = [("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)];
+    let (seconds, nanos) = (duration.as_secs(), duration.subsec_nanos());
+    match units
+        .iter()
+        .find(|(_, size)| nanos == 0 && seconds.is_multiple_of(*size))
+    {
+        Some((unit, size)) => format!("{}{unit}", seconds / size),
+        None => format!("{}ns", duration.as_nanos()),
     }
 }
 

@@ -57,6 +57,10 @@ pub struct Codec {
 }
 
 impl Codec {
+    pub(crate) fn key(&self) -> Option<&Key> {
+        self.key.as_ref()
+    }
+
     /// Creates a codec. Without a key, it writes and reads only unencrypted objects.
     #[must_use]
     pub fn new(key: Option<Key>) -> Self {

@@ -144,6 +144,29 @@ impl Client {
         .await
     }
 
+    /// Returns the cluster's settings, as `ferrolite settings --format json` prints them. This is a Ferrolite extension.
+    ///
+    /// # Errors
+    /// Returns [`Error::Server`] if the client is not an administrator.
+    pub async fn settings(&self) -> Result<String> {
+        self.change_setting("", None).await
+    }
+
+    /// Sets or removes a setting of the cluster, waits until the change is committed, and returns the [settings](Self::settings).
+    ///
+    /// # Errors
+    /// Returns [`Error::Server`] if the client is not an administrator, or the name or the value is invalid.
+    pub async fn change_setting(&self, name: &str, value: Option<&str>) -> Result<String> {
+        let (name, value) = (name.to_owned(), value.map(str::to_owned));
+        match self
+            .call(Request::Settings { name, value }, Retry::Always)
+            .await?
+        {
+            (_, Response::Status { json }) => Ok(json),
+            (request, other) => Err(unexpected(&request, &other)),
+        }
+    }
+
     /// Returns the main file and the write-ahead log of a database. Both are held in memory; use
     /// [`export`](Self::export) for large databases.
     ///

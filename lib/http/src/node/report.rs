@@ -199,7 +199,7 @@ impl From<Status> for Report {
 pub struct Protection {
     /// The state of the continuous backup, if the cluster is expected to have one.
     pub backup: Option<BackupState>,
-    /// The settings that the node had at an earlier start and now lacks: `tls` or `backup`.
+    /// The settings of the cluster on which the members disagree.
     pub missing_settings: Vec<String>,
 }
 

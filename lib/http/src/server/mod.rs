@@ -74,6 +74,12 @@ impl<N: Node> Server<N> {
         Self { node, inner }
     }
 
+    /// Replaces the arguments of [`with_compatibility`](Self::with_compatibility) for later requests. A connection keeps the default for
+    /// foreign keys that it began with.
+    pub fn reconfigure(&self, browsers: Browsers, compatibility: Compatibility) {
+        self.inner.service.reconfigure(browsers, compatibility);
+    }
+
     /// Serves a connection from `caller` until it closes. `received` holds the bytes that were already read to
     /// [detect HTTP](is_http).
     pub async fn serve(
@@ -186,7 +192,7 @@ impl Inner {
             self.heartbeats.clone(),
         ));
         let foreign_keys = Arc::new(ConnectionSettings::new(
-            self.service.compatibility.rqlite_foreign_keys_off,
+            self.service.rules().compatibility.rqlite_foreign_keys_off,
         ));
         let upgrade = Mutex::new(None::<Upgrade>);
         let service = service_fn(|mut request| {

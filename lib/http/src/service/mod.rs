@@ -15,6 +15,7 @@ use hyper::body::Incoming;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request;
 use hyper::{Method, Request, Response, StatusCode};
+use parking_lot::RwLock;
 use tokio::time::Instant;
 
 pub(crate) use self::relay::Client;
@@ -72,8 +73,30 @@ pub(crate) struct Service {
     /// The node's client URL.
     url: HeaderValue,
     pub(crate) response_budget: BodyBudget,
+    /// [`Options::allowed_origin`].
+    announced_origin: Option<HeaderValue>,
+    rules: RwLock<Arc<Rules>>,
+}
+
+/// The part of the configuration that can change.
+pub(crate) struct Rules {
     pub(crate) compatibility: Compatibility,
     guard: OriginGuard,
+}
+
+impl Rules {
+    fn new(
+        browsers: Browsers,
+        compatibility: Compatibility,
+        announced: Option<HeaderValue>,
+        url: &[u8],
+    ) -> Arc<Self> {
+        let guard = OriginGuard::new(browsers, announced, url.starts_with(b"https://"));
+        Arc::new(Self {
+            compatibility,
+            guard,
+        })
+    }
 }
 
 /// A request that has passed authorization.
@@ -111,7 +134,12 @@ impl Service {
         compatibility: Compatibility,
     ) -> Arc<Self> {
         let url = node.status().url;
-        let has_tls = url.starts_with("https://");
+        let rules = Rules::new(
+            browsers,
+            compatibility,
+            options.allowed_origin.clone(),
+            url.as_bytes(),
+        );
         let url = HeaderValue::try_from(url);
         let context = Arc::new(Context::new(node, options.limits));
         Arc::new_cyclic(|service: &Weak<Self>| Self {
@@ -123,10 +151,23 @@ impl Service {
             relayed_feeds: RelayedFeeds::default(),
             url: url.unwrap_or_else(|_| HeaderValue::from_static("")),
             response_budget: BodyBudget::for_responses(&context.limits),
-            compatibility,
-            guard: OriginGuard::new(browsers, options.allowed_origin, has_tls),
+            announced_origin: options.allowed_origin,
+            rules: RwLock::new(rules),
             context,
         })
+    }
+
+    pub(crate) fn rules(&self) -> Arc<Rules> {
+        Arc::clone(&self.rules.read())
+    }
+
+    pub(crate) fn reconfigure(&self, browsers: Browsers, compatibility: Compatibility) {
+        *self.rules.write() = Rules::new(
+            browsers,
+            compatibility,
+            self.announced_origin.clone(),
+            self.url.as_bytes(),
+        );
     }
 
     /// Reads the baton of a request that is refused without its body.
@@ -151,7 +192,8 @@ impl Service {
             Target::new(uri.path())
         };
         target.or_namespace(request.headers());
-        let routed = self
+        let rules = self.rules();
+        let routed = rules
             .compatibility
             .select_tenant(&mut target, &mut request)
             .and(has_valid_option)
@@ -163,7 +205,7 @@ impl Service {
             event_source::reconnects(route, request.method(), request.headers(), &parameters)
         });
         let is_keepalive = uri.path() == "/version" && request.headers().contains_key(KEEPALIVE);
-        let cors = self.guard.cors(request.method(), request.headers());
+        let cors = rules.guard.cors(request.method(), request.headers());
         let route = target.route.unwrap_or_default();
         let is_of_node = [FORWARDED, heartbeat::HEADER]
             .iter()
@@ -172,7 +214,7 @@ impl Service {
         let answered = if request.method() == Method::OPTIONS {
             Ok(reply::empty(StatusCode::OK))
         } else {
-            match self
+            match rules
                 .guard
                 .check(
                     &*self.context.node,
@@ -225,7 +267,7 @@ impl Service {
         if is_of_node {
             put(headers, HORIZON, self.context.node.horizon());
         }
-        self.guard.add_headers(cors, headers);
+        rules.guard.add_headers(cors, headers);
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         headers.insert(
             rqlite::VERSION,

@@ -1,6 +1,6 @@
-//! The continuous backup and the settings that nodes have lost, on the status page.
+//! The continuous backup and the settings on which nodes disagree, on the status page.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -42,17 +42,17 @@ impl Backup {
         stopped.unwrap_or(match leading {
             None => Self::Unknown,
             Some(leader) => match &leader.backup {
-                Some(backup) if !leader.missing_settings.iter().any(|it| it == "backup") => {
+                Some(backup) => {
                     let behind_seconds = backup.behind_seconds;
                     Self::Running { behind_seconds }
                 }
-                _ => Self::None,
+                None => Self::None,
             },
         })
     }
 }
 
-/// The findings for a stopped backup and for missing settings.
+/// The findings for a stopped backup and for disputed settings.
 pub(super) fn findings(backup: &Backup, nodes: &Protections) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let Backup::Stopped { reason, .. } = backup {
@@ -61,14 +61,12 @@ pub(super) fn findings(backup: &Backup, nodes: &Protections) -> Vec<Finding> {
             "New writes are not backed up. Every node needs --backup; ferrolite status shows the object store's error.",
         ));
     }
-    for (id, node) in nodes {
-        for name in &node.missing_settings {
-            let setting = if name == "tls" { "TLS" } else { name };
-            findings.push(warning(
-                format!("Node {id} was restarted without the {setting} settings that it had"),
-                format!("Restart it with the options that its log names, or confirm the change with --no-{name}."),
-            ));
-        }
+    let disputed: BTreeSet<_> = nodes.values().flat_map(|it| &it.missing_settings).collect();
+    for name in disputed {
+        findings.push(warning(
+            format!("The nodes disagree on the setting {name}"),
+            "The cluster's behavior depends on which node leads. ferrolite settings shows the values.",
+        ));
     }
     findings
 }
@@ -94,27 +92,27 @@ mod tests {
         let mut nodes = Protections::from([
             (1, node(None, &[])),
             (2, Protection::default()),
-            (3, node(None, &["tls", "backup"])),
+            (3, node(None, &["keep", "backup"])),
         ]);
         let states = [Some(1), Some(2), Some(3), Some(4), None].map(|it| Backup::of(it, &nodes));
         let running = Backup::Running { behind_seconds: 3 };
         let expected = [
+            running.clone(),
+            Backup::None,
             running,
-            Backup::None,
-            Backup::None,
             Backup::Unknown,
             Backup::Unknown,
         ];
         assert_eq!(states, expected);
-        nodes.insert(1, node(Some("no uploads"), &[]));
+        nodes.insert(1, node(Some("no uploads"), &["keep"]));
         let found = findings(&Backup::of(Some(2), &nodes), &nodes);
         let texts: Vec<_> = found.iter().map(|finding| &finding.text).collect();
         assert_eq!(
             texts,
             [
                 "The backup has stopped: no uploads",
-                "Node 3 was restarted without the TLS settings that it had",
-                "Node 3 was restarted without the backup settings that it had",
+                "The nodes disagree on the setting backup",
+                "The nodes disagree on the setting keep",
             ]
         );
     }

@@ -182,6 +182,13 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
             predecessor: r.u64("a cluster")?,
             is_declared: r.u64("a declaration")? != 0,
         },
+        kind::SETTINGS => Request::Settings {
+            name: r.text()?,
+            value: match r.u64("a number of values")? {
+                0 => None,
+                _ => Some(r.text()?),
+            },
+        },
         kind::EXPORT_POSITION => Request::ExportPosition,
         kind::LOGIN => Request::Login {
             name: r.text()?,

@@ -80,6 +80,7 @@ impl Request {
             Self::ExportPosition => (kind::EXPORT_POSITION, "EXPORT_POSITION"),
             Self::ConvertImport { .. } => (kind::CONVERT_IMPORT, "CONVERT_IMPORT"),
             Self::Run { .. } => (kind::RUN, "RUN"),
+            Self::Settings { .. } => (kind::SETTINGS, "SETTINGS"),
             Self::Resolve { .. } => (kind::RESOLVE, "RESOLVE"),
             Self::Succeed { .. } => (kind::SUCCEED, "SUCCEED"),
         }
@@ -114,6 +115,11 @@ impl Request {
                 predecessor,
                 is_declared,
             } => put_words(out, &[*predecessor, u64::from(*is_declared)]),
+            Self::Settings { name, value } => {
+                put_text(out, name)?;
+                put_u64(out, value.is_some().into());
+                value.iter().try_for_each(|value| put_text(out, value))?;
+            }
             Self::Statements => put_u64(out, STATUS_STATEMENTS),
             Self::StaleDatabases => put_u64(out, DATABASES_STALE),
             Self::Client { id } | Self::Remove { id } | Self::Transfer { id } => put_u64(out, *id),

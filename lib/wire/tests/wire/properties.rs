@@ -123,6 +123,8 @@ fn request() -> impl Strategy<Value = Request> {
         (any::<bool>(), prop::collection::vec(text(), 0..4))
             .prop_map(|(lossy, without)| Request::PrepareImport { lossy, without }),
         text().prop_map(|name| Request::EndChanges { name }),
+        (text(), proptest::option::of(text()))
+            .prop_map(|(name, value)| Request::Settings { name, value }),
         feed(),
         Just(Request::ExportPosition),
         any::<(u64, bool)>().prop_map(|(predecessor, is_declared)| Request::Succeed {

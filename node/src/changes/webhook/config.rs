@@ -7,8 +7,10 @@ use ferrolite_backup::duration;
 use ferrolite_text::{expand, json};
 use regex::Regex;
 use serde::Deserialize;
+use sha2::{Digest, Sha256};
 
 use crate::error::Error;
+use crate::settings::without_credentials;
 
 /// The destination and delivery settings of the change data capture webhook.
 ///
@@ -208,6 +210,22 @@ impl WebhookConfig {
                 1000,
             )?,
         })
+    }
+
+    /// Identifies what is delivered to whom. The path of a URL may be a secret, so it is only part of the fingerprint. Credentials are not
+    /// even that, so that nodes can change them one at a time.
+    pub(crate) fn identity(&self) -> String {
+        let url = without_credentials(self.endpoint.as_deref().unwrap_or("stdout"));
+        let tables = self.tables.as_ref().map(Regex::as_str);
+        let feed = serde_json::json!([url, self.service, self.database, self.only_row_ids, tables]);
+        let digest = Sha256::digest(feed.to_string());
+        let fingerprint: String = digest
+            .iter()
+            .take(4)
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
+        let origin: Vec<&str> = url.split('/').take(3).collect();
+        format!("{} with fingerprint {fingerprint}", origin.join("/"))
     }
 
     /// Whether changes to this table are delivered.

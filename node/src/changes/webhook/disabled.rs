@@ -14,6 +14,12 @@ use crate::replica::handle::Handle;
 #[derive(Debug, Clone)]
 pub(crate) enum WebhookConfig {}
 
+impl WebhookConfig {
+    pub(crate) fn identity(&self) -> String {
+        match *self {}
+    }
+}
+
 pub(crate) fn check(_: &Handle, config: &WebhookConfig) -> Result<(), Error> {
     match *config {}
 }

@@ -81,7 +81,7 @@ pub(crate) fn checkpoint<'a>(
         if let Some(needed) = needed {
             done = done.min(needed.saturating_sub(1));
             let kept_bytes = store.log.bytes_from(needed);
-            if kept_bytes > store.reader_log_bytes {
+            if kept_bytes > store.settings.options().reader_log_bytes {
                 log::warn!(
                     database:% = database.name,
                     kept_bytes;

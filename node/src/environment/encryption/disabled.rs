@@ -23,6 +23,11 @@ pub(crate) struct Settings;
 
 impl Settings {
     #[allow(clippy::unused_self)]
+    pub(crate) const fn has_key(&self) -> bool {
+        false
+    }
+
+    #[allow(clippy::unused_self)]
     pub(crate) fn apply(&self, directory: &Path) -> Result<(Layer, Option<Encryption>), Error> {
         require_plain(directory).map(|()| (Layer::default(), None))
     }

@@ -201,6 +201,10 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    pub(crate) const fn has_key(&self) -> bool {
+        self.key.is_some()
+    }
+
     /// Encrypts the directory if there is a key. A wrong or missing key changes nothing.
     pub(crate) fn apply(&self, directory: &Path) -> Result<(Layer, Option<Encryption>), Error> {
         let Some(key) = &self.key else {

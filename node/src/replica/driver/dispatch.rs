@@ -99,11 +99,15 @@ impl Replica {
             }
             PeerMessage::Freshness(message) => self.peer_freshness(now, from, message),
             PeerMessage::Spare(message) => self.peer_spare(from, message),
+            PeerMessage::Settings(message) => self.peer_settings(now, from, message),
             // The transport handles gossip.
         }
     }
 
     pub(in crate::replica) fn consensus_message(&mut self, now: u64, message: Message) {
+        let Some(message) = self.hold_for_settings(now, message) else {
+            return;
+        };
         let from = message.from;
         self.note_leader_message(&message);
         self.node.store.counters.catch_up.note(&message.body);

@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use crate::options::Options;
 use crate::replica::Replica;
 use crate::replica::health::Backoff;
+use crate::settings::ledger::Ledger;
 
 const CHECK_INTERVAL_MS: u64 = 1000;
 
@@ -18,7 +19,6 @@ const CHECK_INTERVAL_MS: u64 = 1000;
 #[derive(Debug, Default)]
 pub(in crate::replica) struct Preference {
     is_enabled: bool,
-    has_backup: bool,
     check_at: u64,
     /// The commit index at the previous check.
     earlier_commit: Index,
@@ -31,7 +31,6 @@ impl Preference {
     pub(in crate::replica) fn new(options: &Options) -> Self {
         Self {
             is_enabled: options.yield_leadership,
-            has_backup: options.has_backup(),
             ..Self::default()
         }
     }
@@ -62,9 +61,8 @@ impl Replica {
         self.preference.check_at = now.saturating_add(CHECK_INTERVAL_MS);
         let commit = std::mem::replace(&mut self.preference.earlier_commit, self.raft.commit());
         // A leader without the backup would transfer leadership back.
-        let keeps_backup = |id| {
-            !self.preference.has_backup || self.node.announcements.has_backup(id) == Some(true)
-        };
+        let ledger = Ledger::new(self.raft.configuration());
+        let keeps_backup = |id| ledger.has_backup(id) || !ledger.has_backup(self.node.id);
         let candidates: Vec<_> = self
             .healthy_voters(now)
             .filter(|peer| peer.weight < weight && peer.matched >= commit && keeps_backup(peer.id))

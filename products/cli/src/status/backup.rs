@@ -1,4 +1,4 @@
-//! The state of the continuous backup and the settings that nodes have lost, in the lines below the table.
+//! The state of the continuous backup in the lines below the table, and the settings on which the nodes disagree.
 
 use std::collections::BTreeSet;
 
@@ -64,18 +64,14 @@ impl States<'_> {
                 places.join(", ")
             ));
         }
-        for state in &self.all {
-            let id = number(state, "/id").unwrap_or_default();
-            let missing = state.get("missing_settings").and_then(Json::as_array);
-            for name in missing.into_iter().flatten().filter_map(Json::as_str) {
-                let setting = if name == "tls" { "TLS" } else { name };
-                lines.push(format!(
-                    "warning: node {id} was restarted without the {setting} settings that it had; restart it with the options that \
-                     its log names, or confirm the change with --no-{name}"
-                ));
-            }
-        }
         lines
+    }
+
+    /// The names that the leader reports. Before cluster version 2, the field lists what a node of 0.3.0 has lost.
+    pub(super) fn disputed_settings(&self) -> Option<String> {
+        let names = self.leading()?.get("missing_settings")?.as_array()?;
+        let names: Vec<&str> = names.iter().filter_map(Json::as_str).collect();
+        (!names.is_empty()).then(|| names.join(", "))
     }
 
     fn progress(&self) -> Option<String> {

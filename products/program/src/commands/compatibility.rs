@@ -6,10 +6,10 @@ use ferrolite_node::Options;
 #[derive(Debug, Clone, Args)]
 pub(super) struct CompatibilityArgs {
     /// Select the database by host name, like libSQL's namespaces: HTTP and WebSocket requests to NAME.DOMAIN use the
-    /// database NAME. Use the same setting on all nodes
+    /// database NAME
     #[arg(long, value_name = "DOMAIN")]
     tenant_domain: Option<String>,
-    /// Start requests to rqlite's API with foreign keys off, as rqlite does without -fk. Use the same setting on all nodes
+    /// Start requests to rqlite's API with foreign keys off, as rqlite does without -fk
     #[arg(long)]
     rqlite_foreign_keys_off: bool,
 }

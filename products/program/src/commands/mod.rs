@@ -13,6 +13,7 @@ pub(crate) mod inspect;
 mod logging;
 #[cfg(feature = "shell")]
 pub(crate) mod manual;
+mod named;
 mod notify;
 #[cfg(feature = "shell")]
 pub(crate) mod playground;

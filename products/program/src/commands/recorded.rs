@@ -1,7 +1,6 @@
 //! The options of `ferrolite serve` that a data directory records, in a form that works from any working directory.
 
 use std::path::Path;
-use std::time::Duration;
 
 /// A list of options with their values.
 #[derive(Debug, Default)]
@@ -22,22 +21,6 @@ impl Arguments {
 
     pub(super) fn path(self, name: &str, path: Option<&Path>) -> Self {
         self.value(name, path.map(absolute))
-    }
-
-    /// Adds a duration in the largest unit that keeps it exact.
-    pub(super) fn duration(self, name: &str, duration: Option<Duration>) -> Self {
-        let written = |duration: Duration| {
-            let units = [("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)];
-            let (seconds, nanos) = (duration.as_secs(), duration.subsec_nanos());
-            match units
-                .iter()
-                .find(|(_, size)| nanos == 0 && seconds.is_multiple_of(*size))
-            {
-                Some((unit, size)) => format!("{}{unit}", seconds / size),
-                None => format!("{}ns", duration.as_nanos()),
-            }
-        };
-        self.value(name, duration.map(written))
     }
 
     /// Adds a backup location. A URL with credentials has been rejected, and a settings file is only named.
@@ -79,7 +62,10 @@ mod tests {
     fn durations_keep_their_value() {
         for (given, recorded) in [("30d", "30d"), ("1h30m", "90m"), ("1500ms", "1500000000ns")] {
             let parse = |text| ferrolite_node::backup::duration(text).ok();
-            let arguments = Arguments::default().duration("--keep", parse(given));
+            let arguments = Arguments::default().value(
+                "--keep",
+                parse(given).map(ferrolite_node::backup::duration_text),
+            );
             assert_eq!(arguments.0, ["--keep", recorded]);
             assert_eq!(parse(recorded), parse(given));
         }

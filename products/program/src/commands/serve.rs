@@ -14,6 +14,7 @@ use ferrolite_text::expand;
 
 use super::encryption::{CipherArgs, KeyArgs};
 use super::identity::{self, Identity};
+use super::named::Named;
 use super::notify;
 use super::recorded::Arguments;
 use super::temporary::Temporary;
@@ -41,8 +42,14 @@ Without --id, --join and --config, the node is a single node that creates its ow
 A node that restarts on the same data directory needs neither --bootstrap nor --join. If the addresses of all nodes \
 have changed, start one node with --join and the new addresses of the others.
 
+The options that ferrolite settings lists belong to the cluster. A node inherits them, and exits with status 2 if it lacks the \
+cluster's --backup, --backup-key or --cdc-config.
+
 On SIGTERM or Ctrl-C, the node transfers leadership, checkpoints its databases and exits with status 0.")]
 pub(crate) struct ServeArgs {
+    // First, because each of the other fields takes its option out of the matches.
+    #[command(flatten)]
+    named: Named,
     /// Settings file of `name = value` lines, named like these options without the leading dashes. Command-line options
     /// take precedence
     #[arg(long, value_name = "FILE", value_parser = super::path(), requires_all = identity::REQUIRED)]
@@ -56,7 +63,7 @@ pub(crate) struct ServeArgs {
     /// Additional listen address for HTTP, which the main addresses also serve; may be repeated
     #[arg(long, value_name = "HOST:PORT|unix:PATH|@NAME", value_parser = listen_address)]
     http: Vec<String>,
-    /// Disable HTTP, including health checks, metrics and the status page; use the same setting on all nodes
+    /// Disable HTTP, including health checks, metrics and the status page
     #[arg(long, conflicts_with = "http")]
     no_http: bool,
     /// Node certificate, in PEM format (see `ferrolite certificate`). Enables TLS and rejects plaintext connections
@@ -85,7 +92,7 @@ pub(crate) struct ServeArgs {
     /// Revoked certificates, in PEM format. The file is reloaded when it changes
     #[arg(long, value_name = "FILE", value_parser = super::path(), requires = "tls_cert")]
     tls_revoked: Option<PathBuf>,
-    /// Confirm that the node no longer uses TLS. Otherwise a node that had TLS reports its absence at every start
+    /// Confirm that the node no longer uses TLS. Otherwise a node that had TLS refuses to start without it
     #[arg(long, conflicts_with_all = ["tls_cert", "tls_key", "tls_ca", "tls_optional", "tls_node_names", "tls_revoked"])]
     no_tls: bool,
     #[command(flatten)]
@@ -118,13 +125,13 @@ pub(crate) struct ServeArgs {
     /// As the leader, transfer leadership to a healthy voter with a lower --weight
     #[arg(long)]
     yield_leadership: bool,
-    /// Target number of voters; use the same odd number on all nodes
+    /// Target number of voters; use an odd number
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
     voters: u8,
     /// Target number of standbys, which replicate all data and can replace a voter immediately
     #[arg(long, value_name = "N", default_value_t = 3)]
     standbys: u8,
-    /// Disable automatic role management while this node is the leader, for clients that assign roles, such as
+    /// Disable automatic role management, for clients that assign roles, such as
     /// go-dqlite's app package
     #[arg(long, conflicts_with_all = ["voters", "standbys"])]
     no_role_management: bool,
@@ -204,15 +211,14 @@ pub(crate) struct ServeArgs {
     /// Change retention for change data capture, in hours
     #[arg(long, value_name = "N", default_value_t = 168, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     changes_hours: u64,
-    /// Destination of rqlite-compatible change events: a webhook URL, stdout, or an rqlite CDC settings file. Use the
-    /// same value on all nodes
+    /// Destination of rqlite-compatible change events: a webhook URL, stdout, or an rqlite CDC settings file
     #[arg(long, value_name = "URL|stdout|FILE", value_hint = ValueHint::AnyPath)]
     cdc_config: Option<String>,
     /// Disk space to keep free, in MiB, capped at a quarter of the file system; below it writes are rejected
     #[arg(long, value_name = "N", default_value_t = 32)]
     min_free_mib: u64,
     /// Continuous backup location: s3://BUCKET/PATH, file:///PATH, a directory, or a backup settings file (rqlite's
-    /// format is accepted). The leader writes the backup; use the same value on all nodes
+    /// format is accepted). The leader writes the backup
     #[arg(long, value_name = "LOCATION", value_hint = ValueHint::AnyPath)]
     backup: Option<String>,
     /// Maximum delay before a write is backed up, in milliseconds [default: 10000, unless the backup settings file sets
@@ -225,10 +231,16 @@ pub(crate) struct ServeArgs {
     /// Backup retention period, such as 30d or 12h; older objects are deleted unless newer restore points need them
     #[arg(long, value_name = "TIME", requires = "backup", value_parser = backup::duration)]
     keep: Option<Duration>,
-    /// Confirm that the node no longer has a backup. Otherwise a node that had one reports its absence at every start,
-    /// and counts the backup as stopped
+    /// Allow a backup without --backup-key although the data directory is encrypted
+    #[arg(long, requires = "backup", conflicts_with = "backup_key")]
+    backup_plaintext: bool,
+    /// Confirm that the node has no backup. The cluster's backup ends once all nodes were started with this option
     #[arg(long, conflicts_with_all = ["backup", "backup_delay_ms", "backup_key", "keep"])]
     no_backup: bool,
+    /// Confirm that this node's value of a cluster setting such as backup-key, or its lack of one, is meant to replace the
+    /// cluster's. That happens once all nodes were started with it
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    change_setting: Vec<String>,
     /// Log level: error, warn, info, debug or trace; may be set per module, as in info,ferrolite_node::peers=debug
     #[arg(
         long,
@@ -263,6 +275,16 @@ impl ServeArgs {
         if self.no_http {
             builder = builder.without_http();
         }
+        if self.backup_plaintext {
+            builder = builder.backup_plaintext();
+        }
+        builder = builder
+            .named_options(&self.named.0)
+            .named_options(self.no_read_lease.then_some("read-lease"));
+        builder = self
+            .change_setting
+            .iter()
+            .fold(builder, NodeBuilder::change_setting);
         if self.tls_optional {
             builder = builder.tls_optional();
         }
@@ -289,7 +311,7 @@ impl ServeArgs {
             .location("--backup", self.backup.as_deref())
             .value("--backup-delay-ms", self.backup_delay_ms)
             .path("--backup-key", self.backup_key.as_deref())
-            .duration("--keep", self.keep);
+            .value("--keep", self.keep.map(backup::duration_text));
         if self.no_tls {
             builder = builder.without_tls();
         }
@@ -440,7 +462,7 @@ pub(crate) async fn run(args: ServeArgs) -> ExitCode {
                 .remedy(id)
                 .map_or_else(String::new, |it| format!(". {it}"));
             super::print_error(format_args!("ferrolite serve: {error}{remedy}"));
-            match super::encryption::is_key_mismatch(&error) {
+            match matches!(error, Error::Setting(_)) || super::encryption::is_key_mismatch(&error) {
                 true => ExitCode::from(super::EXIT_USAGE),
                 false => ExitCode::FAILURE,
             }
