@@ -315,10 +315,8 @@ async fn a_lease_has_one_holder_and_growing_tokens() {
     let (_root, _node, db) = single().await;
     let name = "it's a job";
     let first = db.try_lease(name, LONG).await.unwrap().unwrap();
-    assert_eq!(
-        (first.name(), first.token(), first.is_held()),
-        (name, 1, true)
-    );
+    assert_eq!((first.name(), first.is_held()), (name, true));
+    let mut tokens = vec![first.token()];
     assert!(db.try_lease(name, SHORT).await.unwrap().is_none());
     assert!(db.try_lease("other", LONG).await.unwrap().is_some());
     first.release().await.unwrap();
@@ -336,7 +334,8 @@ async fn a_lease_has_one_holder_and_growing_tokens() {
             lease.token()
         });
     }
-    assert_eq!(contenders.join_all().await, [2, 3, 4, 5]);
+    tokens.extend(contenders.join_all().await);
+    assert!(tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
     for ttl in [Duration::ZERO, Duration::MAX] {
         assert!(matches!(db.lease("x", ttl).await, Err(Error::Misuse(_))));
     }
@@ -376,8 +375,37 @@ async fn a_claim_with_an_unknown_outcome_is_resolved() {
         let (_node, db, has_cut) = cutting(root.path(), "INSERT OR IGNORE", delivers).await;
         let lease = db.try_lease("job", LONG).await.unwrap().unwrap();
         assert!(has_cut.load(Ordering::SeqCst));
-        assert_eq!(lease.token(), 1);
+        let row = "SELECT token FROM ferrolite_leases";
+        let stored: u64 = db.query_one(row, ()).await.unwrap();
+        assert_eq!(stored, lease.token());
     }
+}
+
+#[tokio::test]
+async fn a_token_does_not_go_back_with_its_database() {
+    let (_root, node, db) = single().await;
+    let token = async || {
+        let db = node.client("app");
+        let lease = db.lease("job", LONG).await.unwrap();
+        let token = lease.token();
+        lease.release().await.unwrap();
+        token
+    };
+    let mut tokens = vec![token().await];
+    let mut file = Vec::new();
+    db.export_to("app", &mut file, |_| {}).await.unwrap();
+    tokens.push(token().await);
+    let restore = ferrolite_client::ImportOptions {
+        database: "app".to_owned(),
+        page_size: 4096,
+        pages: file.len() as u64 / 4096,
+        replace: true,
+    };
+    db.import(&restore, &file[..], |_| {}).await.unwrap();
+    tokens.push(token().await);
+    db.drop_database("app").await.unwrap();
+    tokens.push(token().await);
+    assert!(tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
 }
 
 #[tokio::test]
@@ -394,7 +422,7 @@ async fn a_lease_that_cannot_be_renewed_is_lost_and_taken_over() {
     let new = eventually("a takeover", attempt).await;
     assert!(new.token() > old.token());
     let fenced = db.transact(async |tx| old.fence(tx).await).await;
-    assert!(matches!(fenced, Err(Error::LeaseLost { token: 1, .. })));
+    assert!(matches!(fenced, Err(Error::LeaseLost { token, .. }) if token == old.token()));
     old.release().await.unwrap();
     db.transact(async |tx| new.fence(tx).await).await.unwrap();
 }
@@ -434,7 +462,7 @@ async fn embedded_clients_migrate_and_take_turns() {
             db.transact(async |tx| {
                 lease.fence(tx).await?;
                 let token = lease.token().cast_signed();
-                tx.execute("INSERT INTO t VALUES (10 * ?)", (token,)).await
+                tx.execute("INSERT INTO t VALUES (?)", (token,)).await
             })
             .await?;
             lease.release().await?;
@@ -443,5 +471,7 @@ async fn embedded_clients_migrate_and_take_turns() {
     }
     let applied = programs.join_all().await.into_iter().map(Result::unwrap);
     assert_eq!(applied.sum::<usize>(), STEPS.len());
-    assert_eq!(values(&db).await, [1, 2, 3, 10, 20, 30]);
+    let values = values(&db).await;
+    assert_eq!((&values[..3], values.len()), (&[1, 2, 3][..], 6));
+    assert!(values.is_sorted_by(|a, b| a < b), "{values:?}");
 }

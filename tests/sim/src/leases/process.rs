@@ -241,7 +241,7 @@ impl Process {
             LeaseVariant::EarlyTakeover => {
                 ("ttl_ms, renewed_ms FROM", "ttl_ms / 2, renewed_ms FROM")
             }
-            LeaseVariant::ReusedToken => ("token = token + 1,", ""),
+            LeaseVariant::ReusedToken => ("token = ? WHERE", "token = min(token, ?) WHERE"),
             _ => return statement.sql.to_owned(),
         };
         statement.sql.replace(correct, broken)

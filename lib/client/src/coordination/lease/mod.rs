@@ -102,7 +102,7 @@ impl Client {
 /// [`is_held`](Self::is_held) is never true for two holders at once, provided that the rates of their monotonic clocks
 /// differ by at most 6%. Wall clocks need not be synchronized. However, a process can be paused just after that check,
 /// and its clock may stop while its machine is suspended. Protect writes to the database with [`fence`](Self::fence), and
-/// writes to other systems with the [`token`](Self::token). Neither depends on a clock.
+/// writes to other systems with the [`token`](Self::token). A pause affects neither.
 #[derive(Debug)]
 #[must_use = "a lease is released when it is dropped"]
 pub struct Lease {
@@ -122,8 +122,8 @@ impl Lease {
     /// The fencing token, which is greater than that of every earlier holder of this name. Another system can reject the
     /// requests of a former holder by remembering the greatest token that it has seen.
     ///
-    /// Tokens are stored in the database, so they go back if the lease's row in `ferrolite_leases` is deleted, a backup is
-    /// restored, or a cluster is recovered from a node that lacks the latest writes.
+    /// A token is at least the client's Unix time in microseconds. It therefore grows even if the lease's row goes back or
+    /// disappears, as in a restore, unless this clock is behind the time of the last acquisition.
     pub fn token(&self) -> u64 {
         self.token
     }

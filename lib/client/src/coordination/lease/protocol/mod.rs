@@ -1,6 +1,6 @@
 //! The lease protocol, as a state machine without I/O: clock readings and statement results in, statements out.
 //!
-//! A lease is one row. Every change increments its `version`, every acquisition increments its `token`, and the row is
+//! A lease is one row. Every change increments its `version`, every acquisition raises its `token`, and the row is
 //! never deleted.
 //!
 //! - A **holder** considers the lease valid for one TTL from the time *before* it sent its last successful write.
@@ -12,7 +12,9 @@
 //!
 //! A holder can still be paused between checking its lease and acting on it. [`Machine::fence`] covers that case.
 //!
-//! The wall clock is only a hint, by which a contender that does not wait decides whether to check on the holder.
+//! A restore, a recovery or a deletion can take the row back to an earlier token. A new token is therefore also at least the wall clock
+//! in microseconds, which advances faster than leases change hands. Otherwise that clock is only a hint, by which a contender that
+//! does not wait decides whether to check on the holder.
 //!
 //! The cluster simulator compiles this file too (`tests/sim/src/leases`), so it must not use the rest of the crate.
 
@@ -25,10 +27,10 @@ pub(super) const CREATE: &str = "CREATE TABLE IF NOT EXISTS ferrolite_leases (na
      version INTEGER NOT NULL, holder INTEGER NOT NULL, ttl_ms INTEGER NOT NULL, renewed_ms INTEGER NOT NULL)";
 const READ: &str =
     "SELECT token, version, holder, ttl_ms, renewed_ms FROM ferrolite_leases WHERE name = ?";
-const CLAIM_FIRST: &str = "INSERT OR IGNORE INTO ferrolite_leases (holder, ttl_ms, renewed_ms, name, token, version) \
-     VALUES (?, ?, ?, ?, 1, 1)";
-const CLAIM: &str = "UPDATE ferrolite_leases SET token = token + 1, version = version + 1, holder = ?, ttl_ms = ?, \
-     renewed_ms = ? WHERE name = ? AND version = ?";
+const CLAIM_FIRST: &str = "INSERT OR IGNORE INTO ferrolite_leases (holder, ttl_ms, renewed_ms, token, name, version) \
+     VALUES (?, ?, ?, ?, ?, 1)";
+const CLAIM: &str = "UPDATE ferrolite_leases SET version = version + 1, holder = ?, ttl_ms = ?, renewed_ms = ?, \
+     token = ? WHERE name = ? AND token <= ? AND version = ?";
 const RENEW: &str = "UPDATE ferrolite_leases SET version = version + 1, renewed_ms = ? WHERE name = ? AND holder = ?";
 const RELEASE: &str =
     "UPDATE ferrolite_leases SET version = version + 1, holder = 0 WHERE name = ? AND holder = ?";
@@ -127,8 +129,8 @@ pub(super) struct Machine {
     token: Option<i64>,
     /// The version of another holder, and the time at which it was first seen.
     observed: Option<(i64, Duration)>,
-    /// Whether a claim was sent, so that the row may name this machine.
-    has_claimed: bool,
+    /// The token of the last claim that was sent, so that the row may name this machine.
+    claimed: Option<i64>,
     /// The state in which the outstanding statement was sent, and the time before it was sent.
     sent: Option<(State, Duration)>,
     /// The earliest time of the next statement.
@@ -147,7 +149,7 @@ impl Machine {
             state: State::Creating,
             token: None,
             observed: None,
-            has_claimed: false,
+            claimed: None,
             sent: None,
             due: Duration::ZERO,
         }
@@ -191,7 +193,7 @@ impl Machine {
 
     /// Ends the lease, or the attempt to acquire it. The machine continues until the row is released.
     pub(super) fn release(&mut self) {
-        let may_hold = self.has_claimed && self.state != State::Done;
+        let may_hold = self.claimed.is_some() && self.state != State::Done;
         self.state = if may_hold {
             State::Releasing
         } else {
@@ -216,8 +218,10 @@ impl Machine {
                 params: vec![self.name.as_str().into()],
             }),
             State::Claiming(row) => {
-                self.has_claimed = true;
-                Action::Execute(self.claim(row.map(|(_, version)| version), now))
+                let next = row.map_or(1, |(token, _)| token.saturating_add(1));
+                let token = next.max(now.unix_ms.saturating_mul(1000));
+                self.claimed = Some(token);
+                Action::Execute(self.claim(token, row, now))
             }
             State::Confirming { .. } | State::Holding { .. } => {
                 Action::Execute(self.own_row(RENEW, [now.unix_ms]))
@@ -246,8 +250,7 @@ impl Machine {
             }
             (State::Reading, Outcome::Row(None)) => State::Claiming(None),
             (State::Reading, Outcome::Row(Some(row))) => self.observe(row, now),
-            (State::Claiming(row), _) if is_applied => {
-                let token = row.map_or(1, |(token, _)| token.saturating_add(1));
+            (State::Claiming(_), _) if is_applied && let Some(token) = self.claimed => {
                 self.acquire(token, sent, now)
             }
             (State::Confirming { token }, _) if is_applied => self.acquire(token, sent, now),
@@ -309,12 +312,12 @@ impl Machine {
         }
     }
 
-    fn claim(&self, version: Option<i64>, now: Now) -> Statement {
+    fn claim(&self, token: i64, row: Option<(i64, i64)>, now: Now) -> Statement {
         let ttl_ms = i64::try_from(self.ttl.as_millis()).unwrap_or(i64::MAX);
-        let mut params = Vec::from([self.id, ttl_ms, now.unix_ms].map(Value::from));
+        let mut params = Vec::from([self.id, ttl_ms, now.unix_ms, token].map(Value::from));
         params.push(self.name.as_str().into());
-        params.extend(version.map(Value::from));
-        let sql = version.map_or(CLAIM_FIRST, |_| CLAIM);
+        params.extend(row.into_iter().flat_map(<[i64; 2]>::from).map(Value::from));
+        let sql = row.map_or(CLAIM_FIRST, |_| CLAIM);
         Statement { sql, params }
     }
 

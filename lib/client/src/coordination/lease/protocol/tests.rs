@@ -4,6 +4,8 @@ use super::*;
 
 const ID: i64 = 7;
 const TTL_MS: u32 = 3_000;
+/// Ahead of the clocks in these tests.
+const TOKEN: i64 = 1 << 40;
 const APPLIED: Outcome = Outcome::Changed(1);
 
 fn at(ms: u32) -> Now {
@@ -15,7 +17,7 @@ fn at(ms: u32) -> Now {
 
 /// The row of another holder with a TTL of 16 s.
 fn held(version: i64, renewed_ms: i64) -> Outcome {
-    Outcome::Row(Some([4, version, 99, 16_000, renewed_ms]))
+    Outcome::Row(Some([TOKEN, version, 99, 16_000, renewed_ms]))
 }
 
 /// Expects the machine to send `sql` at `sent`, and responds at `received`.
@@ -45,7 +47,7 @@ fn holder() -> Machine {
 #[test]
 fn the_holder_counts_from_before_its_request() {
     let mut machine = holder();
-    assert_eq!(machine.token(), Some(1));
+    assert_eq!(machine.token(), Some(100_000));
     assert_eq!(machine.remaining(at(3_099)), Some(Duration::from_millis(1)));
     assert!(matches!(machine.poll(at(1_099)), Action::Sleep(_)));
     exchange(&mut machine, RENEW, (1_100, 1_200), Outcome::Failed);
@@ -53,6 +55,15 @@ fn the_holder_counts_from_before_its_request() {
     exchange(&mut machine, RENEW, (1_500, 3_000), APPLIED);
     assert_eq!(machine.remaining(at(4_499)), Some(Duration::from_millis(1)));
     assert_eq!(machine.remaining(at(4_500)), None);
+}
+
+#[test]
+fn a_token_that_has_gone_back_is_raised_to_the_clock() {
+    let mut machine = contender(true);
+    let restored = Outcome::Row(Some([4, 8, NO_HOLDER, 3_000, 0]));
+    exchange(&mut machine, READ, (0, 7), restored);
+    exchange(&mut machine, CLAIM, (7, 9), APPLIED);
+    assert_eq!(machine.token(), Some(7_000));
 }
 
 #[test]
@@ -73,7 +84,7 @@ fn a_contender_waits_the_holders_ttl_from_its_first_sight_of_a_version() {
     exchange(&mut machine, READ, (26_000, 26_999), held(2, -99_000));
     exchange(&mut machine, READ, (27_000, 27_000), held(2, -99_000));
     exchange(&mut machine, CLAIM, (27_000, 27_001), APPLIED);
-    assert_eq!(machine.token(), Some(5));
+    assert_eq!(machine.token(), Some(TOKEN.cast_unsigned() + 1));
 }
 
 #[test]
@@ -110,7 +121,7 @@ fn a_contender_that_does_not_wait_checks_only_on_an_overdue_holder() {
     exchange(&mut machine, READ, (0, 0), held(1, -16_001));
     exchange(&mut machine, READ, (17_000, 17_000), held(1, -16_001));
     exchange(&mut machine, CLAIM, (17_000, 17_000), APPLIED);
-    assert_eq!(machine.token(), Some(5));
+    assert_eq!(machine.token(), Some(TOKEN.cast_unsigned() + 1));
 }
 
 #[test]
