@@ -162,6 +162,8 @@ pub use changes::webhook::WebhookConfig;
 pub use embedded::{ClusterState, ClusterWatch};
 pub use environment::data_directory::DataDirectory;
 pub use environment::machine::memory_limit;
+#[doc(hidden)]
+pub use environment::temporary;
 pub use error::Error;
 pub use ferrolite_client::{self as client, Client};
 pub use ferrolite_memory as memory;

@@ -17,7 +17,7 @@
 //! | [`snapshot`] | streaming of live database files, and their atomic installation |
 //! | [`auto_vacuum`] | conversion of auto-vacuum databases to ordinary ones |
 //! | [`format`](mod@format) | parsers for the SQLite file format |
-//! | [`validate`] | structural validation of SQLite databases |
+//! | [`validate`] | structural validation of SQLite databases, and erasure of their unused bytes |
 //! | [`content`] | b-tree level reading and writing of databases of any layout |
 //! | [`changes`] | the rows that a transaction changed, derived from its pages |
 //! | [`verify`] | offline inspection and verification of a node's files |

@@ -38,6 +38,7 @@ mod pointer_map;
 mod schema;
 mod source;
 mod tree;
+mod unused;
 mod utf8;
 
 use std::fmt;
@@ -47,6 +48,7 @@ pub use page_usage::MAX_PROBLEMS;
 pub use schema::SchemaEntry;
 pub(crate) use source::{OpenFile, Opened};
 pub use source::{PageReader, Source};
+pub use unused::{Unused, erase_unused};
 pub use utf8::{InvalidText, InvalidTexts};
 
 use crate::error::Error;

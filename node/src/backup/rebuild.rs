@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ferrolite_backup::{End, Entry, Summary, Time};
 use ferrolite_consensus::{Configuration, EntryKind, Index, Member, Position, Role, SnapshotMeta};
+use ferrolite_users::schema::DATABASE as USERS;
 use ferrolite_wal::Record;
 use ferrolite_wal::backend::paths;
 use ferrolite_wal::frames::PartHeader;
@@ -212,6 +213,7 @@ impl Rebuild {
                 commit,
             });
         }
+        databases.sort_by_key(|database| database.name != USERS);
         self.known.extend(self.commits.into_keys());
         Ok(Rebuilt {
             store: self.store,
@@ -241,7 +243,7 @@ pub struct Rebuilt {
     store: Arc<Store>,
     /// The index and commit time of the last log entry that the databases contain.
     pub last: Option<(u64, Time)>,
-    /// The databases, sorted by name.
+    /// The databases in the order in which to import them: first that of the users, which protects the others, then by name.
     pub databases: Vec<Database>,
     /// The names of all databases that existed around that point in time.
     pub known: Vec<String>,
@@ -249,13 +251,13 @@ pub struct Rebuilt {
 
 impl Rebuilt {
     /// Returns the path of a database file, which exists until this value is dropped. As in an export, its header is
-    /// set to rollback journal mode, so that any SQLite can open it.
+    /// set to rollback journal mode, so that any SQLite can open it, and it has no deleted rows.
     ///
     /// # Errors
     /// Returns an error if the database does not exist or the file cannot be written.
     pub fn file(&self, database: &str) -> Result<PathBuf, Error> {
-        let name = self.store.files.file_name(database)?;
-        let path = self.store.databases.path().join(name);
+        let path = self.path(database)?;
+        ferrolite_pager::validate::erase_unused(&path)?;
         let file = std::fs::OpenOptions::new().write(true).open(&path);
         file.and_then(|file| {
             file.write_all_at(&ROLLBACK_JOURNAL, VERSIONS_OFFSET)?;
@@ -263,6 +265,45 @@ impl Rebuilt {
         })
         .map_err(|error| Error::io(format!("writing {}", path.display()), error))?;
         Ok(path)
+    }
+
+    fn path(&self, database: &str) -> Result<PathBuf, Error> {
+        let name = self.store.files.file_name(database)?;
+        Ok(self.store.databases.path().join(name))
+    }
+
+    /// Adds a token of an administrator to the restored users, before their [file](Self::file) is requested. A client imports the
+    /// users, continues with the token, and finally revokes it by its label. Returns `None` if there is no administrator.
+    ///
+    /// # Errors
+    /// Returns an error if the users cannot be read or written.
+    #[cfg(feature = "users")]
+    pub fn add_token(&self, label: &str) -> Result<Option<ferrolite_users::Token>, Error> {
+        use ferrolite_sql_text::literal;
+        use ferrolite_users::{Token, TokenHash};
+
+        let page_size = self.store.page_size;
+        let has_users = |it: &Database| it.name == USERS && it.bytes > page_size.into();
+        if !self.databases.iter().any(has_users) {
+            return Ok(None);
+        }
+        let failed = |error: &dyn ToString| {
+            Error::io("adding a token", std::io::Error::other(error.to_string()))
+        };
+        let token = Token::random().map_err(|error| failed(&error))?;
+        let insert = format!(
+            "INSERT INTO token SELECT {}, name, {}, NULL FROM user JOIN allowed ON allowed.user = name \
+             WHERE database = '*' AND level = 'admin' LIMIT 1",
+            literal::blob(TokenHash::of(token.as_str()).as_bytes()),
+            literal::text(label)
+        );
+        let path = self.path(USERS)?.as_path().into();
+        let add = || {
+            let mut writer = ferrolite_sql::convert::FileWriter::open(&path, page_size)?;
+            writer.execute(&insert)?;
+            writer.finish()
+        };
+        Ok(add().map_err(|error| failed(&error))?.then_some(token))
     }
 
     /// Moves a database file to `to`, or to its target if that is a link. A replaced file passes on its owner and mode. The move is

@@ -4,7 +4,7 @@
 //! newly committed entries. A change is therefore delivered within milliseconds of its commit, and without subscribers
 //! no work is done before the next checkpoint.
 //!
-//! A [replicated database](SWITCH) lists the captured databases. The first subscription to a database adds it there.
+//! A [replicated database](FEED) lists the captured databases. The first subscription to a database adds it there.
 //! Positions are log indexes with a [history](crate::journal::history). A subscriber can [resume] on any node that has
 //! all changes after its position.
 
@@ -20,7 +20,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use ferrolite_consensus::Index;
 use ferrolite_memory::{Charge, Purpose};
-use ferrolite_users::Level;
 use ferrolite_wire::changes::{Changes, FullPosition, History, Position};
 use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
 use tokio::sync::watch;
@@ -28,10 +27,11 @@ use tokio::time::Instant;
 
 pub(crate) use self::filter::Filter;
 use self::lag_check::LagCheck;
-use crate::journal::{Cursor, FOLLOWED, ReadError, SWITCH, Stored};
+use crate::journal::{Cursor, FOLLOWED, ReadError, Stored};
 use crate::replica::handle::Handle;
-use crate::sessions::client_database::{ClientDatabase, OpenOptions, require_database};
-use crate::sessions::export::{has_database, run_blocking};
+use crate::sessions::client_database::require_database;
+use crate::sessions::deletion::FEED;
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
 /// The interval between heartbeats on an idle feed.
@@ -240,7 +240,7 @@ fn leaderless() -> Failure {
 fn unread(name: &str, reason: &ReadError) -> Failure {
     let message = match reason {
         ReadError::Off => format!(
-            "change capture is not enabled for {name:?} on this node; subscribe without a position to enable it"
+            "change capture is not enabled for {name:?} on this node, or has ended with `--off` or the database; subscribe without a position to enable it"
         ),
         ReadError::Gone(first) => format!(
             "this node no longer keeps all changes of {name:?} since that position; export the database again, or resume from the oldest available position, {first}"
@@ -255,9 +255,6 @@ fn unread(name: &str, reason: &ReadError) -> Failure {
 
 /// The index after which this node has the changes of a database, taking all applied entries into account.
 async fn first(handle: &Handle, name: &str) -> Result<Option<Index>, Failure> {
-    if let Some(first) = handle.journal.first(name) {
-        return Ok(Some(first));
-    }
     let (handle, name) = (handle.clone(), name.to_owned());
     let look = move || {
         handle.journal.catch_up(&handle.store);
@@ -289,7 +286,7 @@ async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
         let message = format!("{name:?} is a system database and has no change feed");
         return Err(Failure::misuse(message));
     }
-    let mut switch = switch(handle);
+    let mut switch = FEED.open(handle);
     switch.exec_text(FOLLOWED, Vec::new()).await?;
     let insert = "INSERT INTO followed VALUES (?) ON CONFLICT DO NOTHING";
     switch
@@ -312,23 +309,11 @@ async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
         })
 }
 
-/// Disables capture for a database.
+/// Disables capture for a database. Every node erases its changes, this one before the call returns.
 pub(crate) async fn end(handle: &Handle, name: &str) -> Result<(), Failure> {
-    if !has_database(handle, SWITCH).await? {
-        handle.confirm().await?;
-        return Ok(());
-    }
-    let mut switch = switch(handle);
-    switch.exec_text(FOLLOWED, Vec::new()).await?;
-    let delete = "DELETE FROM followed WHERE database = ?";
-    switch
-        .exec_text(delete, vec![Value::Text(name.to_owned())])
-        .await?;
-    Ok(())
-}
-
-/// Opens [`SWITCH`] for the node's own writes.
-fn switch(handle: &Handle) -> ClientDatabase {
-    let options = OpenOptions::new(SWITCH, Level::Write, None, WAIT_TIMEOUT);
-    ClientDatabase::lazy(handle, options)
+    FEED.end(handle, name).await?;
+    // A deposed leader may not know of the feed.
+    handle.confirm().await?;
+    resume::reach(handle, handle.committed()).await;
+    first(handle, name).await.map(drop)
 }

@@ -57,7 +57,7 @@ pub(super) async fn check(handle: &Handle, from: FullPosition) -> Result<(), Fai
 }
 
 /// Waits for a limited time until an entry is applied. Returns whether it is.
-async fn reach(handle: &Handle, index: Index) -> bool {
+pub(super) async fn reach(handle: &Handle, index: Index) -> bool {
     let mut progress = handle.journal.progress();
     let reached = progress.wait_for(|applied| *applied >= index);
     tokio::time::timeout(WAIT_TIMEOUT, reached).await.is_ok()

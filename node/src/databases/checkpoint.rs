@@ -26,7 +26,9 @@ pub(crate) use self::engine::checkpoint;
 use crate::databases::follower_reads::{self, Follow, FollowerReads};
 use crate::databases::idle::Idle;
 use crate::databases::live::{LiveDatabase, Registry};
+use crate::environment::temporary;
 use crate::error::Error;
+use crate::journal::Journal;
 use crate::messages::{PageCopy, PageId};
 use crate::storage::repair;
 use crate::storage::scrub::Scrub;
@@ -53,6 +55,8 @@ pub(crate) enum Job {
     RedoOne { name: String, to: Index, token: u64 },
     /// Close databases, because too many are open.
     Evict,
+    /// Bring the journal up to date, which erases the changes of a feed that has ended.
+    CatchUp(Arc<Journal>),
     /// Determine how much of the log the files need in their current state.
     Retain,
     /// Preallocate the log's next segment, so that no commit has to wait for that.
@@ -149,6 +153,7 @@ impl Checkpointer {
                     return;
                 }
             }
+            temporary::renew();
             if !Next::run_until_idle(|| self.step(replica)) {
                 return;
             }
@@ -190,6 +195,10 @@ impl Checkpointer {
             }
             Job::Evict => {
                 self.idle.evict(&self.store);
+                return Next::Wait;
+            }
+            Job::CatchUp(journal) => {
+                journal.catch_up(&self.store);
                 return Next::Wait;
             }
             Job::CopySnapshot(copy) => {
@@ -349,7 +358,7 @@ fn work(
             repair::from_peer(store, *from, page)?;
             None
         }
-        Job::Follow(_) | Job::CopySnapshot(_) | Job::Evict => {
+        Job::Follow(_) | Job::CopySnapshot(_) | Job::Evict | Job::CatchUp(_) => {
             return Err(Error::Bug("`attempt` answers these itself"));
         }
     })

@@ -14,6 +14,7 @@ pub(crate) mod lock;
 pub(crate) mod machine;
 pub(crate) mod monitor;
 pub(crate) mod record_file;
+pub mod temporary;
 
 use std::fmt;
 use std::future::pending;
@@ -209,6 +210,7 @@ impl Workers {
 impl Environment {
     /// The operating system's environment, with the data directory at `path`, which is created if it does not exist.
     pub(crate) fn system(path: &Path) -> Result<Self, Error> {
+        temporary::claim_for_node();
         Ok(Self {
             disk: Arc::new(SystemDisk::open(path)?),
             clock: Arc::new(SystemClock {

@@ -1,4 +1,4 @@
-//! Database [deletion](crate::storage::deletion), and errors for clients whose database was deleted.
+//! Database [deletion](crate::sessions::deletion), and errors for clients whose database was deleted.
 //!
 //! There are two ways to delete a database. The DROP request names a database, which need not be open or even readable.
 //! dqlite also has a statement for a transaction that holds the write lock:
@@ -18,21 +18,19 @@ use tokio::time::Instant;
 
 use super::Connection;
 use crate::sessions::client_database::require_database;
+use crate::sessions::deletion::delete;
 use crate::sessions::failure::Failure;
 use crate::sessions::import::check_droppable;
-use crate::sessions::replica_histories;
 use crate::sessions::waiting::retry_while_busy;
 
 impl Connection {
     pub(super) async fn drop_database(&mut self, name: String) -> Result<Response, Failure> {
         check_droppable(&name)?;
         self.wait_until_serving().await?;
-        let user = self.access.name().await;
-        let (handle, name, user) = (&self.context.handle, &name, &user);
+        let (handle, name) = (&self.context.handle, &name);
         let delete = || async move {
             require_database(handle, name).await?;
-            replica_histories::end(handle, name).await?;
-            Ok(handle.delete_database(name.clone(), user.clone()).await?)
+            delete(handle, name).await
         };
         let deadline = Instant::now() + self.context.settings().busy_timeout;
         retry_while_busy(deadline, delete).await?;

@@ -20,6 +20,7 @@ use super::segment::{Kind, put};
 use super::segment_set::SegmentSet;
 use super::{Journal, SWITCH, history, unwritten};
 use crate::error::Error;
+use crate::storage::deletion::is_deletion;
 use crate::storage::disk_space::DiskState;
 use crate::storage::store::Store;
 
@@ -242,6 +243,12 @@ impl Decoder {
                 let loaded = Tracked::load(store, &added, entry.index)?;
                 self.tracked.insert(added, loaded);
             }
+        } else if is_deletion(&last) {
+            tracked.take(&changed);
+            tracked.drop_caches();
+            self.put_fingerprints(entry.index);
+            put(&mut self.records, Kind::On, entry.index, name, b"");
+            journal.segment_set.switch(name, Some(entry.index));
         } else {
             self.keep_cached(name);
             self.put_fingerprints(entry.index);

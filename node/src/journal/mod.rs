@@ -17,6 +17,8 @@
 //! - **The captured databases** are listed in a replicated database, [`SWITCH`]. The journal reads that list from the
 //!   same log, so capture starts at the same entry on every node. If that database does not exist, the journal does no
 //!   work.
+//! - **A feed ends** when its database leaves that list, and begins anew when the database is deleted. Its earlier changes are
+//!   then erased from the files.
 //! - **A failure blocks nothing.** A journal that cannot be written is discarded and restarted at a later checkpoint.
 //!   Its subscribers are notified of the gap, and another node may still have the changes. The journal also restarts if
 //!   it ends before the checkpoint mark, which happens after a snapshot or after running a release without a journal.
@@ -112,12 +114,13 @@ impl Journal {
         self.switched.store(index, Ordering::Release);
     }
 
-    /// The replica has applied everything up to `index`.
-    pub(crate) fn applied(&self, index: Index) {
-        if self.switched.load(Ordering::Acquire) > 0 {
+    /// The replica has applied everything up to `index`. Returns whether a feed may have ended with the new entries.
+    pub(crate) fn applied(&self, index: Index) -> bool {
+        let switched = self.switched.load(Ordering::Acquire);
+        if switched > 0 {
             self.times.note(index, now());
         }
-        self.applied.send_replace(index);
+        self.applied.send_replace(index) < switched
     }
 
     /// When the transaction that ends with the entry `index` was committed, in microseconds since 1970.
@@ -211,6 +214,8 @@ impl CheckpointObserver for Journal {
         let mut writer = self.writer.lock();
         writer.decoder = None;
         writer.is_held = true;
+        // The entries that a snapshot replaces may have ended any feed.
+        self.segment_set.forget();
     }
 
     fn files_replaced(&self) {
@@ -236,16 +241,16 @@ impl Writer {
             None => Decoder::begin(journal, store)?,
         };
         decoder.take(journal, store, to)?;
-        let is_idle = decoder.is_idle();
-        if is_idle {
+        if decoder.is_idle() {
             self.idle_through = to;
-            return journal.segment_set.clear(to).map_err(unwritten);
+            journal.segment_set.clear(to).map_err(unwritten)?;
+        } else {
+            if durably {
+                decoder.see(&journal.segment_set, store)?;
+            }
+            self.decoder = Some(decoder);
         }
-        if durably {
-            decoder.see(&journal.segment_set, store)?;
-        }
-        self.decoder = Some(decoder);
-        Ok(())
+        journal.segment_set.erase().map_err(unwritten)
     }
 }
 

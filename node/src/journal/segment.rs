@@ -258,6 +258,60 @@ impl Segment {
         self.file.sync()
     }
 
+    /// Replaces the file with a copy in which the selected records say nothing. Returns `None` if there are no such records.
+    pub(super) fn without(
+        &self,
+        directory: &dyn Backend,
+        copy_name: &str,
+        is_erased: impl Fn(&Record) -> bool,
+    ) -> io::Result<Option<Self>> {
+        let mut is_found = false;
+        self.for_each_batch(|records| {
+            is_found = records.iter().any(|(record, _)| is_erased(record));
+            Ok(!is_found)
+        })?;
+        if !is_found {
+            return Ok(None);
+        }
+        let mut bytes = vec![0; HEADER_BYTES];
+        read_exact_at(&*self.file, 0, &mut bytes)?;
+        let (copy, mut at) = (directory.open(copy_name, true)?, 0);
+        self.for_each_batch(|records| {
+            for (record, _) in records {
+                let Record { kind, index, .. } = *record;
+                if is_erased(record) {
+                    let zeros = vec![0; record.name.len() + record.content.len()];
+                    put(&mut bytes, Kind::Seen, index, "", &zeros);
+                } else {
+                    let name = String::from_utf8_lossy(&record.name);
+                    put(&mut bytes, kind, index, &name, &record.content);
+                }
+            }
+            copy.write_at(at, &bytes)?;
+            at += bytes.len() as u64;
+            bytes.clear();
+            Ok(true)
+        })?;
+        copy.sync()?;
+        directory.rename(copy_name, &self.name)?;
+        Self::open(directory, self.name.clone()).map(Some)
+    }
+
+    /// Passes all records to `take`, for as long as it returns true.
+    fn for_each_batch(
+        &self,
+        mut take: impl FnMut(&[(Record, u64)]) -> io::Result<bool>,
+    ) -> io::Result<()> {
+        let mut at = Self::begin();
+        loop {
+            let records = self.read(at)?;
+            match records.last() {
+                Some((_, next)) if take(&records)? => at = *next,
+                _ => return Ok(()),
+            }
+        }
+    }
+
     /// Truncates the file to `len`.
     pub(super) fn cut(&self, len: u64) -> io::Result<()> {
         if len < self.len() {

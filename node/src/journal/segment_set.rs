@@ -3,6 +3,8 @@
 //! Each segment begins with a record for every captured database and the index at which its capture started. Recovery
 //! therefore reads only the last segment.
 
+mod erasure;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -54,6 +56,8 @@ struct State {
     is_within: bool,
     /// An entry, usually `through`, and its fingerprint.
     fingerprint: (Index, u32),
+    /// The segments may have changes that no feed returns any more.
+    has_ended_feeds: bool,
 }
 
 /// Why changes cannot be read.
@@ -126,7 +130,9 @@ impl SegmentSet {
     pub(super) fn open(&self) -> io::Result<()> {
         let mut state = self.state.lock();
         let mut numbers: Vec<u64> = Vec::new();
+        self.remove_if_present(erasure::COPY)?;
         for name in self.directory.list()? {
+            state.has_ended_feeds |= name == erasure::PENDING;
             numbers.extend(name.parse::<u64>());
         }
         numbers.sort_unstable();
@@ -235,7 +241,8 @@ impl SegmentSet {
     pub(super) fn forget(&self) {
         let cleared = self.clear(0).and_then(|()| {
             let names = self.directory.list()?.into_iter();
-            let mut files = names.filter(|name| name.parse::<u64>().is_ok());
+            let mut files =
+                names.filter(|name| name.parse::<u64>().is_ok() || name == erasure::COPY);
             files.try_for_each(|name| self.directory.remove(&name))
         });
         if let Err(error) = cleared {
@@ -256,6 +263,7 @@ impl SegmentSet {
             self.state.lock().through = through;
             return Ok(());
         }
+        self.record_erasure()?;
         let segment = self.segment()?;
         segment.append(records)?;
         records.clear();
@@ -344,10 +352,11 @@ impl SegmentSet {
     /// Records that a database is captured after the entry `since`, or no longer captured if that is `None`.
     pub(super) fn switch(&self, name: &str, since: Option<Index>) {
         let mut state = self.state.lock();
-        match since {
+        let ended = match since {
             Some(since) => state.databases.insert(name.to_owned(), since),
             None => state.databases.remove(name),
         };
+        state.has_ended_feeds |= ended.is_some();
     }
 
     /// Returns the next changes of a database after `cursor`, or an empty list if there are none yet.

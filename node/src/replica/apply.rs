@@ -39,7 +39,9 @@ impl Replica {
         self.applied = self.applied.max(last);
         self.answer_committed();
         self.node.following.applied(self.applied);
-        self.node.journal.applied(self.applied);
+        if self.node.journal.applied(self.applied) {
+            self.send_job(Job::CatchUp(Arc::clone(&self.node.journal)));
+        }
         self.step(now, Input::Applied { index: last });
         self.bind();
         self.write_imports();

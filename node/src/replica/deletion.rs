@@ -12,13 +12,7 @@ use crate::storage::store::Store;
 
 impl Replica {
     /// Proposes the deletion of a database, and closes it so that none of its transactions can follow.
-    pub(super) fn delete_database(
-        &mut self,
-        now: u64,
-        name: String,
-        user: Option<&str>,
-        answer: Answer,
-    ) {
+    pub(super) fn delete_database(&mut self, now: u64, name: String, answer: Answer) {
         let serving = |leadership: &&mut Leadership| leadership.phase == Phase::Serving;
         let Some(leadership) = self.leadership.as_mut().filter(serving) else {
             let leader = self.leader;
@@ -29,7 +23,7 @@ impl Replica {
             // The database would be reopened as soon as the first of the two operations finished.
             Err(ferrolite_sql::Error::Busy.into())
         } else {
-            propose(&mut self.raft, &self.node.store, now, &name, user)
+            propose(&mut self.raft, &self.node.store, now, &name)
         };
         match proposed {
             Ok(index) => {
@@ -57,14 +51,8 @@ impl Replica {
 }
 
 /// Proposes the entry that deletes the database `name`.
-fn propose(
-    raft: &mut Raft,
-    store: &Store,
-    now: u64,
-    name: &str,
-    user: Option<&str>,
-) -> Result<Index, Error> {
+fn propose(raft: &mut Raft, store: &Store, now: u64, name: &str) -> Result<Index, Error> {
     let id = store.next_transaction();
-    let entry = deletion::entry(name, store.page_size, id, user)?;
+    let entry = deletion::entry(name, store.page_size, id)?;
     Ok(raft.propose(now, vec![entry])?.first)
 }

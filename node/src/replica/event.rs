@@ -68,8 +68,6 @@ pub(crate) enum Event {
     /// this node.
     Delete {
         name: String,
-        /// The deleting user, for change data capture.
-        user: Option<Arc<str>>,
         answer: oneshot::Sender<Result<(), Error>>,
     },
     /// Confirm for a read that this node is still the leader.

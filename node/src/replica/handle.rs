@@ -119,15 +119,9 @@ impl Handle {
         self.lease.holds()
     }
 
-    /// Deletes a database on behalf of `user`, and waits until it can be opened as a new one.
-    pub(crate) async fn delete_database(
-        &self,
-        name: String,
-        user: Option<Arc<str>>,
-    ) -> Result<(), Error> {
-        let user = user.filter(|_| self.logs_users(&name));
-        self.ask(|answer| Event::Delete { name, user, answer })
-            .await
+    /// Deletes the pages of a database, and waits until it can be opened as a new one.
+    pub(crate) async fn delete_database(&self, name: String) -> Result<(), Error> {
+        self.ask(|answer| Event::Delete { name, answer }).await
     }
 
     /// Changes the membership, and waits until the change is committed.
@@ -251,6 +245,7 @@ impl Handle {
         if self.workers.may_wait() {
             self.registry.wait_for_reopening(name, REOPEN_TIMEOUT);
         }
+        self.check_new_name(name).map_err(OpenRefusal::Failed)?;
         let mut changed = None;
         let admission = Admission {
             limit: self.store.capacity.engines(),
@@ -271,6 +266,20 @@ impl Handle {
             self.driver.drive();
         }
         Ok(database)
+    }
+
+    /// Refuses to create a database whose name looks like a pattern. Those of earlier releases still open.
+    fn check_new_name(&self, name: &str) -> Result<(), ferrolite_sql::Error> {
+        if !name.contains('*') || !self.status.borrow().serves {
+            return Ok(());
+        }
+        match self.has_database(name) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(ferrolite_sql::Error::Refused(format!(
+                "cannot create the database {name:?}: a name is not a pattern, and cannot contain *; name one database"
+            ))),
+            Err(error) => Err(ferrolite_sql::Error::io(&error.to_string())),
+        }
     }
 
     /// Whether the log must record the user who changes this database, because its changes may be captured.

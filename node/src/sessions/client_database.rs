@@ -96,6 +96,8 @@ pub(crate) struct ClientDatabase {
     may_commit: bool,
     /// The session is on a [`placeholder`].
     is_placeholder: bool,
+    /// The client may have meant another database, so this one is created only if it is the first.
+    pub(crate) may_have_lost_name: bool,
     /// No statement has ruled out the [`reuse`] of the session.
     is_stateless: bool,
     /// Delays a planned [`handover`] while a statement, a request or a transaction is in progress.

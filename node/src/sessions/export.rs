@@ -5,8 +5,11 @@
 //! offloads the leader.
 //!
 //! An export does not require the engine to understand the database, so an unusable database can still be saved.
+//!
+//! Every page that a client receives is read by [`Export::read`], which erases the bytes that belong to no row.
 
 mod position;
+mod unused;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,6 +19,7 @@ use bytes::{Bytes, BytesMut};
 use ferrolite_consensus::Index;
 use ferrolite_memory::Purpose;
 use ferrolite_pager::format::set_wal_mode;
+use ferrolite_pager::validate::Unused;
 use ferrolite_sql::PageSnapshot;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
@@ -146,10 +150,16 @@ impl Export {
         self.copy.pages()
     }
 
-    /// Reads one page. Blocks on the disk.
-    #[cfg(feature = "http")]
-    pub(crate) fn read(&self, page_no: u32, page: &mut [u8]) -> Result<(), Failure> {
-        Ok(self.copy.read(page_no, page)?)
+    /// Reads one page without its unused bytes. Blocks on the disk.
+    pub(crate) fn read(
+        &self,
+        unused: &Unused,
+        page_no: u32,
+        page: &mut [u8],
+    ) -> Result<(), ferrolite_sql::Error> {
+        self.copy.read(page_no, page)?;
+        unused.erase(page_no, page);
+        Ok(())
     }
 
     /// Whether the snapshot can no longer be read.
@@ -263,12 +273,13 @@ async fn read_all(
     ends_wal_mode: bool,
     parts: mpsc::Sender<Pages>,
 ) -> Result<Result<(), ferrolite_sql::Error>, Failure> {
+    let (searched, client) = (Arc::clone(&export), parts.clone());
+    let unused = Arc::new(run_blocking(move || searched.unused(&|| client.is_closed())).await??);
     let mut first = 1;
     while first <= export.copy.pages() {
-        let export = Arc::clone(&export);
+        let (export, unused) = (Arc::clone(&export), Arc::clone(&unused));
         let (pages, next) =
-            run_blocking(move || read_part(&export.copy, export.page_size, ends_wal_mode, first))
-                .await??;
+            run_blocking(move || read_part(&export, &unused, ends_wal_mode, first)).await??;
         if parts.send(pages).await.is_err() {
             return Ok(Err(ferrolite_sql::Error::Interrupted));
         }
@@ -279,20 +290,20 @@ async fn read_all(
 
 /// Reads the batch that begins with the page `first`. Also returns the number of the next page.
 fn read_part(
-    copy: &PageSnapshot,
-    page_size: u32,
+    export: &Export,
+    unused: &Unused,
     ends_wal_mode: bool,
     first: u32,
 ) -> Result<(Pages, u32), ferrolite_sql::Error> {
-    let total = copy.pages();
-    let bytes_per_page = usize::try_from(page_size).unwrap_or(1);
+    let total = export.copy.pages();
+    let bytes_per_page = usize::try_from(export.page_size).unwrap_or(1);
     let per_part = u32::try_from(PART_BYTES / bytes_per_page.max(1))
         .unwrap_or(1)
         .max(1);
     let count = per_part.min(total - first + 1);
     let mut content = BytesMut::zeroed(usize::try_from(count).unwrap_or(0) * bytes_per_page);
     for (page_no, page) in (first..).zip(content.chunks_exact_mut(bytes_per_page)) {
-        copy.read(page_no, page)?;
+        export.read(unused, page_no, page)?;
         if page_no == 1 && ends_wal_mode {
             set_wal_mode(page, false);
         }

@@ -40,9 +40,9 @@ use self::staging::StagingFile;
 use self::target::Target;
 pub(crate) use self::upload::FileUpload;
 
+use super::deletion::REPLICA_HISTORY;
 use super::export::run_blocking;
 use super::failure::Failure;
-use super::replica_histories;
 use crate::databases::live::LiveDatabase;
 use crate::error::Error;
 use crate::replica::event::{Event, ImportPart};
@@ -222,7 +222,9 @@ impl Import {
         if import.database.name == REPLICAS_DATABASE {
             return Ok(());
         }
-        replica_histories::end(&import.handle, &import.database.name).await?;
+        REPLICA_HISTORY
+            .end(&import.handle, &import.database.name)
+            .await?;
         // The last part commits, so all earlier parts must have been accepted.
         import.wait(0).await?;
         if let Some(writer) = import.writer.take() {

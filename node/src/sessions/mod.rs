@@ -17,12 +17,13 @@
 //! and waits for the write lock. Small writes of many clients share a [`group_commit`], and their repeated queries
 //! share [`readers`], as their [`route`] says. No response is sent before a quorum has everything that it reports or can have seen
 //! ([`commit_wait`]). Followers also serve [`stale`] and [`linearizable`] reads.
-//! [`export`] and [`import`] transfer whole databases by pages.
+//! [`export`] and [`import`] transfer whole databases by pages, and [`deletion`] removes one.
 
 pub(crate) mod client_database;
 pub(crate) mod client_session;
 pub(crate) mod commit_wait;
 mod concurrent;
+pub(crate) mod deletion;
 pub(crate) mod export;
 pub(crate) mod failure;
 pub(crate) mod functions;
@@ -34,7 +35,6 @@ mod linearizable;
 mod meter;
 pub(crate) mod params;
 mod readers;
-pub(crate) mod replica_histories;
 pub(crate) mod result_set;
 pub(crate) mod route;
 pub(crate) mod snapshots;

@@ -22,16 +22,11 @@ use ferrolite_wal::frames::{Part, PartHeader, PartWriter, TransactionId};
 
 use crate::error::Error;
 
-/// Builds the entry that deletes a database and records the deleting user.
-pub(crate) fn entry(
-    database: &str,
-    page_size: u32,
-    id: TransactionId,
-    user: Option<&str>,
-) -> Result<Bytes, Error> {
+/// Builds the entry that deletes a database.
+pub(crate) fn entry(database: &str, page_size: u32, id: TransactionId) -> Result<Bytes, Error> {
     let mut writer = PartWriter::new(database, page_size, id)?;
     writer.push(1, &blank_page(page_size))?;
-    Ok(writer.finish_for(1, user))
+    Ok(writer.finish(1))
 }
 
 /// Whether a transaction that ends with this part deletes its database.
@@ -70,7 +65,7 @@ mod tests {
     #[test]
     fn deletions_are_recognized() {
         for page_size in [512, 4096, 65536] {
-            let deletion = entry("a", page_size, ID, Some("ada")).unwrap();
+            let deletion = entry("a", page_size, ID).unwrap();
             assert!(is_deletion_entry(&deletion).unwrap());
             let part = Part::decode(deletion).unwrap();
             assert!(part.is_last() && !part.allows_deltas() && part.db_size() == 1);

@@ -109,6 +109,8 @@ pub(crate) struct Store {
     pub(crate) files: Files,
     /// The last applied entry that may have changed the cluster's users; 0 if it never had any.
     pub(crate) users_changed: watch::Sender<u64>,
+    /// The databases that this node is deleting, together with their grants.
+    pub(crate) deleting: watch::Sender<Vec<String>>,
     pub(crate) capacity: Capacity,
     /// Whether this node was elected and clients wait for it, so that a running checkpoint postpones its remaining
     /// syncs.
@@ -238,6 +240,7 @@ impl Store {
             hard_state,
             files,
             users_changed: watch::Sender::new(0),
+            deleting: watch::Sender::default(),
             capacity,
             awaits_takeover: AtomicBool::new(false),
             is_stalled: AtomicBool::new(false),

@@ -78,6 +78,7 @@ impl PooledSession {
         let subject = permit.extension::<Subject>();
         self.database.set_read_rights(subject.map(|it| it as _));
         self.database.keep_ticket(true);
+        self.database.may_have_lost_name = permit.may_have_lost_name();
         self.permit = permit.clone();
     }
 }

@@ -102,6 +102,27 @@ impl TreePage {
         let cells: usize = self.cells.iter().map(|cell| 2 + cell.range.len()).sum();
         header_offset(page_no) + if self.is_leaf { 8 } else { 12 } + cells
     }
+
+    /// Overwrites the gap before the cells, the content of freeblocks and the fragments with zeros, if this is a b-tree page.
+    pub(crate) fn erase_unused(bytes: &mut [u8], page_no: u32) {
+        let Ok(page) = Self::parse(bytes, page_no) else {
+            return;
+        };
+        let header = header_offset(page_no);
+        let mut end = header + if page.is_leaf { 8 } else { 12 } + 2 * page.cells.len();
+        let mut used: Vec<_> = page.cells.into_iter().map(|cell| cell.range).collect();
+        let mut link = header + 1;
+        while let Some(block @ 1..) = u16_at(bytes, link).map(usize::from) {
+            used.push(block..block + MIN_CELL_BYTES);
+            link = block;
+        }
+        used.sort_unstable_by_key(|range| range.start);
+        for range in used {
+            bytes.get_mut(end..range.start).unwrap_or_default().fill(0);
+            end = range.end;
+        }
+        bytes.get_mut(end..).unwrap_or_default().fill(0);
+    }
 }
 
 /// Returns the offset of the b-tree page header. On page 1 it follows the database header.

@@ -26,6 +26,7 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
             );
             return Ok(());
         }
+        usage.note_prefix(trunk, 8 + leaves * 4);
         for leaf in 0..leaves {
             let leaf = u32_at(&bytes, 8 + leaf * 4).unwrap_or_default();
             if usage.claim(leaf, trunk, "free") {

@@ -1,5 +1,7 @@
 //! Page accounting during validation: which pages are in use, and which problems were found.
 
+use std::collections::HashMap;
+
 use super::source::Opened;
 use super::utf8::InvalidTexts;
 use super::{Problem, Report};
@@ -15,7 +17,7 @@ pub(super) struct PageUsage<'a> {
     /// The number of pages in the database.
     pub pages: u32,
     /// One bit per page, set when the page is claimed.
-    used: Vec<u64>,
+    pub used: Vec<u64>,
     problems: Vec<Problem>,
     pub trees: u32,
     pub tree_pages: u32,
@@ -23,6 +25,8 @@ pub(super) struct PageUsage<'a> {
     pub free_pages: u32,
     /// The invalid strings found so far, if strings are checked.
     pub texts: Option<InvalidTexts>,
+    /// The used lengths of freelist and overflow pages, if they are collected for [`Unused`](super::Unused).
+    pub prefixes: Option<HashMap<u32, usize>>,
 }
 
 impl<'a> PageUsage<'a> {
@@ -43,6 +47,7 @@ impl<'a> PageUsage<'a> {
             overflow_pages: 0,
             free_pages: 0,
             texts: None,
+            prefixes: None,
         })
     }
 
@@ -89,6 +94,13 @@ impl<'a> PageUsage<'a> {
         };
         self.problem(from, format!("page {page}, referenced as {role}, {reason}"));
         false
+    }
+
+    /// Records that only the first `bytes` of a freelist or overflow page are used.
+    pub(super) fn note_prefix(&mut self, page: u32, bytes: usize) {
+        if let Some(prefixes) = &mut self.prefixes {
+            prefixes.insert(page, bytes);
+        }
     }
 
     /// Reads the usable bytes of `page` into `buf`. Bytes beyond the end of the file read as zeros.

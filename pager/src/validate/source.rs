@@ -144,7 +144,7 @@ mod sealed {
     }
 }
 
-fn open_path(location: &ScratchPath) -> Result<Opened<'static>, Error> {
+pub(super) fn open_path(location: &ScratchPath) -> Result<Opened<'static>, Error> {
     let path = location.path();
     let file = File::open(path).map_err(|e| Error::io("open", path, e))?;
     Ok(Opened::new(Bytes::File(location.wrap(file)), path))

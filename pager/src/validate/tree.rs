@@ -163,6 +163,9 @@ fn overflow(usage: &mut PageUsage<'_>, page: u32, payload: &Payload) -> Result<b
         pointer_map::expect(usage, next, pointer)?;
         let mut link = [0; 4];
         usage.read_at(next, 0, &mut link)?;
+        if usage.prefixes.is_some() && (left == 0 || link[0] != 0) {
+            note_prefix(usage, next, payload, left == 0)?;
+        }
         (from, next) = (next, u32::from_be_bytes(link));
         pointer = Pointer::Overflow(from);
         if next == 0 && left > 0 {
@@ -174,6 +177,28 @@ fn overflow(usage: &mut PageUsage<'_>, page: u32, payload: &Payload) -> Result<b
         usage.problem(from, "an overflow chain continues past its content");
     }
     Ok(next == 0)
+}
+
+/// Records the used length of an overflow page that has stale bytes after its content, or could pass for a b-tree page.
+fn note_prefix(
+    usage: &mut PageUsage<'_>,
+    page: u32,
+    payload: &Payload,
+    is_last: bool,
+) -> Result<(), Error> {
+    let mut used = usage.usable();
+    if is_last {
+        let outside = payload.total - payload.local.len() as u64;
+        let content = (outside - 1) % (used as u64 - 4) + 1;
+        used = 4 + usize::try_from(content).unwrap_or_default();
+        let mut bytes = Vec::new();
+        usage.read(page, &mut bytes)?;
+        if bytes.iter().skip(used).all(|byte| *byte == 0) {
+            return Ok(());
+        }
+    }
+    usage.note_prefix(page, used);
+    Ok(())
 }
 
 /// Calls `column` with the index, serial type and byte range of each value, or returns why the record is malformed. The

@@ -23,8 +23,7 @@ pub fn create_dir_all(path: &Path) -> io::Result<()> {
 }
 
 /// A builder of temporary directories with mode 0700.
-#[must_use]
-pub fn temporary_directory(prefix: &str) -> tempfile::Builder<'_, 'static> {
+pub(crate) fn temporary_directory(prefix: &str) -> tempfile::Builder<'_, 'static> {
     let mut builder = sys::private_temporary_builder();
     builder.prefix(prefix);
     builder

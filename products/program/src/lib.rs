@@ -108,6 +108,8 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    // Only the commands that need a temporary file fail without the directory.
+    drop(ferrolite_node::temporary::claim(&std::env::temp_dir()));
     let status = runtime.block_on(async {
         match program.command {
             #[cfg(feature = "shell")]
@@ -140,6 +142,7 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     });
     // A thread that is blocked on the terminal cannot be woken, and must not delay the exit.
     runtime.shutdown_background();
+    ferrolite_node::temporary::release();
     ferrolite_node::LogQueue::drain();
     status
 }

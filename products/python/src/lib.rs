@@ -42,7 +42,7 @@ mod native {
         functions::{Function, Functions, call_for_statement},
         lease::Lease,
         logging::{Logs, start_logging},
-        node::{Node, check_engine},
+        node::{Node, check_engine, claim_temporary_directory, release_temporary_directory},
         session::Session,
         shortcut::{ConnectionBase, CursorBase},
         statement::{Runs, Statement, is_complete},

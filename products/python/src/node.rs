@@ -52,6 +52,18 @@ pub(crate) fn check_engine() -> PyResult<()> {
     checked.map_err(|error| create("server", &error.to_string(), ErrorCode::CANTOPEN))
 }
 
+/// Returns the private directory for the temporary files of this process. The first call creates it in `parent`.
+#[pyfunction]
+pub(crate) fn claim_temporary_directory(parent: PathBuf) -> PyResult<OsString> {
+    Ok(ferrolite_node::temporary::claim(&parent)?.into())
+}
+
+/// Removes that directory, unless a child of `fork` still uses it.
+#[pyfunction]
+pub(crate) fn release_temporary_directory() {
+    ferrolite_node::temporary::release();
+}
+
 /// A member of a cluster must not announce a local socket as its address. The node reports an unreadable directory.
 fn refuse_member(directory: &Path) -> PyResult<()> {
     if recovery::members(directory).is_ok_and(|members| members.len() > 1) {

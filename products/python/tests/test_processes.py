@@ -195,3 +195,18 @@ def test_no_error_quotes_a_password(url):
     with pytest.raises(ValueError, match="URL|HOST") as raised:
         ferrolite.connect(f"ferrolite://{url}")
     assert "secret" not in str(raised.value)
+
+
+def test_temporary_files_are_private_and_removed_by_the_next_process(tmp_path, monkeypatch):
+    temporary = tmp_path / "tmp"
+    temporary.mkdir()
+    monkeypatch.setenv("TMPDIR", str(temporary))
+    with started(python(WRITER, tmp_path / "app.db")) as file, started(python(WRITER, ":memory:")) as memory:
+        tell(file, "CREATE TEMP TABLE t AS SELECT 'private'")
+        tell(memory, "CREATE TABLE t AS SELECT 'private'")
+        directories = list(temporary.iterdir())
+        assert [path.stat().st_mode & 0o777 for path in directories] == [0o700, 0o700]
+        for directory in directories:
+            assert any(b"private" in path.read_bytes() for path in directory.rglob("*") if path.is_file())
+    run(python("ferrolite.connect(sys.argv[1]).close()", tmp_path / "app.db"))
+    assert not list(temporary.iterdir())

@@ -28,7 +28,7 @@ impl PrivateDatabase {
         let directory = tempfile::tempdir().map_err(failed)?;
         let path = directory
             .path()
-            .join("ferrolite-attached")
+            .join("attached.ferrolite")
             .display()
             .to_string();
         for path in [&path, &format!("{path}-wal")] {

@@ -4,6 +4,7 @@ mod health;
 mod recent_restore;
 mod settings;
 mod shared_settings;
+mod users;
 
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};

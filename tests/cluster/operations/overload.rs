@@ -118,6 +118,10 @@ async fn a_failed_temporary_file_is_named_and_concerns_only_its_session() {
         Ok(vec![vec![3000.into()]])
     );
     std::fs::create_dir(&directory).unwrap();
+    crate::harness::eventually("the node's own directory in it", async || {
+        directory.read_dir().unwrap().flatten().next()
+    })
+    .await;
     for sql in changes {
         run(&mut own, sql).await;
     }

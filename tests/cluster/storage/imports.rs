@@ -251,6 +251,7 @@ async fn an_unusable_database_can_be_exported_and_replaced() {
         printed.contains("index own") && printed.contains("--replace"),
         "{printed}"
     );
+    ferrolite_pager::validate::erase_unused(&own).unwrap();
     for name in ["old", "old?stale"] {
         let copy = cluster.root().join(format!("{name}.copy"));
         succeeds(&mut export(&["export"], &servers, name, &copy)).await;

@@ -1,4 +1,4 @@
-//! The disk space of a session's temporary tables and private databases.
+//! The disk space and the lifetime of a session's temporary tables and private databases.
 
 use super::encryption::{Key, files_below};
 use crate::harness::Cluster;
@@ -75,6 +75,23 @@ async fn rewrite(options: &[&str], schema: &str) {
             "{bytes} bytes after {statements:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn the_next_start_removes_the_files_of_a_killed_node() {
+    let mut cluster = start(&[]).await;
+    let client = cluster.client().await;
+    let mut session = client.session().await.unwrap();
+    let create =
+        "CREATE TEMP TABLE t AS SELECT 1; ATTACH ':memory:' AS m; CREATE TABLE m.t AS SELECT 1";
+    session.execute(create, ()).await.unwrap();
+    cluster.node(1).kill();
+    assert!(temporary_bytes(&cluster) > 0);
+    cluster.node(1).start(&[]).await;
+    assert_eq!(temporary_bytes(&cluster), 0);
+    assert!(cluster.node(1).terminate().await.success());
+    let left = std::fs::read_dir(cluster.temporary_directory()).unwrap();
+    assert_eq!(left.count(), 0);
 }
 
 #[tokio::test]

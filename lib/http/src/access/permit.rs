@@ -41,6 +41,7 @@ pub struct Permit {
     extension: Option<Arc<dyn Any + Send + Sync>>,
     /// The node could not determine the sender's rights, so a later request may get more.
     is_provisional: bool,
+    may_have_lost_name: bool,
 }
 
 impl fmt::Debug for Permit {
@@ -84,6 +85,19 @@ impl Permit {
             is_provisional,
             ..self
         }
+    }
+
+    pub(crate) fn with_lost_name(self, may_have_lost_name: bool) -> Self {
+        Self {
+            may_have_lost_name,
+            ..self
+        }
+    }
+
+    /// Whether the request names no database, and its client may have dropped the name from its URL. libSQL's clients do that unless
+    /// a slash follows the name.
+    pub fn may_have_lost_name(&self) -> bool {
+        self.may_have_lost_name
     }
 
     pub(crate) fn is_provisional(&self) -> bool {

@@ -302,7 +302,8 @@ impl Service {
         };
         let caller = original.as_ref().unwrap_or(caller);
         let permit = caller.authorize(&credentials, forwarded, &target.database);
-        let permit = permit.await;
+        let is_unnamed = route::is_hrana(route) && !target.is_named;
+        let permit = permit.await.with_lost_name(is_unnamed);
         let reconnects =
             event_source::reconnects(route, request.method(), request.headers(), &parameters);
         let needed = match self.check_access(route, request.method(), &permit) {

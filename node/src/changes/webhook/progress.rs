@@ -6,8 +6,8 @@
 use ferrolite_wire::Value;
 use ferrolite_wire::changes::FullPosition;
 
-use crate::changes::switch;
 use crate::replica::handle::Handle;
+use crate::sessions::deletion::FEED;
 use crate::sessions::failure::Failure;
 use crate::sessions::internal_queries::query;
 
@@ -21,7 +21,7 @@ fn create(table: &str) -> String {
 
 /// The stored position; none for a new receiver.
 pub(super) async fn load(handle: &Handle, service: &str) -> Result<Option<FullPosition>, Failure> {
-    let mut database = switch(handle);
+    let mut database = FEED.open(handle);
     let mut found = Vec::new();
     for table in TABLES {
         database.exec_text(&create(table), Vec::new()).await?;
@@ -51,7 +51,7 @@ pub(super) async fn store(
     service: &str,
     full: FullPosition,
 ) -> Result<(), Failure> {
-    let mut database = switch(handle);
+    let mut database = FEED.open(handle);
     database.exec_text("BEGIN IMMEDIATE", Vec::new()).await?;
     for (table, text) in TABLES
         .into_iter()

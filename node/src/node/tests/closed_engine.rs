@@ -42,7 +42,7 @@ async fn the_wait_for_such_a_transaction_ends() {
         let mut writer = commit_unsubmitted(&database, lock);
         let number = database.observable();
         if is_deleted {
-            let deleted = node.handle.delete_database("main".to_owned(), None);
+            let deleted = node.handle.delete_database("main".to_owned());
             deleted.await.unwrap();
         } else {
             node.handle.engine_failed(&database, "a test");

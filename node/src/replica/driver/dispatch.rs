@@ -47,9 +47,7 @@ impl Replica {
             Event::PeerStarted => self.send_work(Work::Superblock),
             Event::Submit(submission) => self.submit(now, submission),
             Event::Import(part) => self.import(now, part),
-            Event::Delete { name, user, answer } => {
-                self.delete_database(now, name, user.as_deref(), answer);
-            }
+            Event::Delete { name, answer } => self.delete_database(now, name, answer),
             Event::Confirm(answer) => self.confirm(now, answer),
             Event::Change(change, is_forced, answer) => {
                 self.queue_change(now, change, Some((answer, is_forced)))

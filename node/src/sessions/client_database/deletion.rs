@@ -4,9 +4,9 @@ use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 
 use super::{ClientDatabase, SessionState};
+use crate::sessions::deletion::delete;
 use crate::sessions::failure::Failure;
 use crate::sessions::import::check_droppable;
-use crate::sessions::replica_histories;
 use crate::sessions::text::Text;
 
 impl ClientDatabase {
@@ -55,11 +55,7 @@ impl ClientDatabase {
             return Ok(None);
         }
         // The write lock is held until the deletion completes, so that no other write intervenes.
-        let (name, user) = (self.name.clone(), self.user().cloned());
-        let deleted = match replica_histories::end(&self.handle, &name).await {
-            Ok(()) => (self.handle.delete_database(name, user).await).map_err(Failure::from),
-            failed => failed,
-        };
+        let deleted = delete(&self.handle, &self.name).await;
         self.deletes = false;
         if let Err(error) = deleted {
             self.run(|session| session.sql.roll_back()).await?;

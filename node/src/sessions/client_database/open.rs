@@ -119,6 +119,7 @@ impl ClientDatabase {
             accepts_counted_text: false,
             may_commit: false,
             is_placeholder: false,
+            may_have_lost_name: false,
             is_stateless: true,
             ticket: None,
             keeps_ticket: false,

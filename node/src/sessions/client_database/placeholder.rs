@@ -10,6 +10,7 @@ use std::sync::Arc;
 use ferrolite_pager::{Directory, PageFile};
 use ferrolite_sql::{Database, Error};
 use ferrolite_users::Level;
+use ferrolite_users::schema::is_internal;
 use ferrolite_wal::backend::MemBackend;
 use ferrolite_wal::view::{NoPages, WalView};
 use ferrolite_wire::ErrorCode;
@@ -61,6 +62,9 @@ impl ClientDatabase {
         if has_read && exists {
             return Err(Error::stale_snapshot().into());
         }
+        if !exists && self.may_have_lost_name {
+            self.require_first().await?;
+        }
         self.park_without_abort();
         if in_transaction {
             self.restart_transaction(has_read)
@@ -68,6 +72,21 @@ impl ClientDatabase {
                 .map_err(Failure::closing)?;
         }
         Ok(())
+    }
+
+    /// Fails if the cluster has another database. Clients that have lost different names would share the rows of this one.
+    async fn require_first(&self) -> Result<(), Failure> {
+        let handle = self.handle.clone();
+        let all = self.handle.workers.run(move || handle.databases());
+        let all = all.await.map_err(|_| Failure::engine_failed())??;
+        let name = &self.name;
+        if all.keys().all(|other| other == name || is_internal(other)) {
+            return Ok(());
+        }
+        Err(Failure::misuse(format!(
+            "the request names no database, and {name:?} is not created while others exist; end the URL with the name and a slash, \
+             as in http://HOST:PORT/shop/ or http://HOST:PORT/{name}/"
+        )))
     }
 
     /// Continues the placeholder's transaction on the real database. If it `has_read`, that database must still be empty.

@@ -284,7 +284,7 @@ impl Model {
             }
             Step::Delete { database } => {
                 let id = self.next_id();
-                let entry = deletion::entry(NAMES[*database], PAGE, id, None).unwrap();
+                let entry = deletion::entry(NAMES[*database], PAGE, id).unwrap();
                 self.append(EntryKind::Normal, entry);
                 self.making[*database] = None;
                 self.firsts[*database] = None;

@@ -20,7 +20,7 @@ pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest LOGIN request or HTTP request head before authentication. It accommodates the largest JWT, which has 16
 /// KiB.
 pub(crate) const LOGIN_BYTES: usize = 32 << 10;
-/// How long work on the users database continues after revocation. The revocation may be that work's own commit, which must still
+/// How long work on the users database, or on a deleted one, continues after revocation. The revocation may be that work's own commit, which must still
 /// be acknowledged.
 const OWN_COMMIT_GRACE: Duration = Duration::from_millis(500);
 /// Expiry is wall-clock time, and timers are not: the clock is read again at least this often.
@@ -125,7 +125,11 @@ impl Subject {
     pub(crate) async fn loses<'a>(&self, needed: &'a [(String, Level)]) -> &'a (String, Level) {
         let is_lost = |(name, level): &&(String, Level)| self.loaded_rights(name).database < *level;
         let lost = self.until(|| needed.iter().find(is_lost)).await;
-        if needed.iter().any(|(name, _)| name == DATABASE) {
+        // A deletion begins by revoking the grants, which must not cancel it.
+        let mut deleting = self.users.handle.store.deleting.subscribe();
+        let is_deleted = deleting.borrow().contains(&lost.0);
+        drop(deleting.wait_for(|names| !names.contains(&lost.0)).await);
+        if is_deleted || needed.iter().any(|(name, _)| name == DATABASE) {
             tokio::time::sleep(OWN_COMMIT_GRACE).await;
         }
         lost

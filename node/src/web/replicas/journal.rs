@@ -1,4 +1,4 @@
-//! A database's history in the [replicated journal](replica_histories): generations of WAL frames, stored in batches.
+//! A database's history in the [replicated journal](REPLICA_HISTORY): generations of WAL frames, stored in batches.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -6,15 +6,23 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use ferrolite_consensus::Index;
-use ferrolite_wire::Value;
+use ferrolite_pager::validate::Unused;
+use ferrolite_users::schema::REPLICAS_DATABASE;
+use ferrolite_wire::{ErrorCode, Value};
 
 use crate::replica::handle::Handle;
-use crate::sessions::client_database::ClientDatabase;
+use crate::sessions::client_database::{ClientDatabase, require_database};
+use crate::sessions::deletion::REPLICA_HISTORY;
 use crate::sessions::export::{Export, run_blocking};
 use crate::sessions::failure::Failure;
 use crate::sessions::internal_queries::query;
-use crate::sessions::replica_histories;
 
+/// `node/FORMATS.md` describes the tables.
+const TABLES: &str = "
+    CREATE TABLE IF NOT EXISTS history (database TEXT NOT NULL PRIMARY KEY, cluster TEXT NOT NULL, oldest INTEGER NOT NULL,
+        generation INTEGER NOT NULL, frames INTEGER NOT NULL, stored INTEGER NOT NULL, log_index INTEGER NOT NULL);
+    CREATE TABLE IF NOT EXISTS batch (database TEXT NOT NULL, generation INTEGER NOT NULL, first INTEGER NOT NULL,
+        frames INTEGER NOT NULL, content BLOB NOT NULL, PRIMARY KEY (database, generation, first))";
 /// The only page size that the clients support.
 pub(super) const PAGE_BYTES: usize = 4096;
 const HEADER_BYTES: usize = 24;
@@ -96,7 +104,7 @@ fn damaged() -> Failure {
 
 impl<'a> Journal<'a> {
     pub(super) fn open(handle: &Handle, name: &'a str) -> Self {
-        let session = replica_histories::open(handle);
+        let session = REPLICA_HISTORY.open(handle);
         Self { session, name }
     }
 
@@ -123,17 +131,19 @@ impl<'a> Journal<'a> {
     }
 
     pub(super) async fn create_tables(&mut self) -> Result<(), Failure> {
-        let create = format!("BEGIN IMMEDIATE; {}; COMMIT", replica_histories::TABLES);
+        let create = format!("BEGIN IMMEDIATE; {TABLES}; COMMIT");
         self.session.exec_text(&create, Vec::new()).await.map(drop)
     }
 
     /// Like [`history`](Self::history), but the tables need not exist.
     pub(super) async fn existing_history(&mut self) -> Result<Option<History>, Failure> {
-        if !replica_histories::exist(&self.session.handle).await? {
-            return Ok(None);
+        match require_database(&self.session.handle, REPLICAS_DATABASE).await {
+            Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => return Ok(None),
+            required => required?,
         }
         match self.history().await {
-            Err(_) if !replica_histories::has_tables(&mut self.session).await? => Ok(None),
+            // The database is empty after a restore, and while the first replica is being opened.
+            Err(_) if !REPLICA_HISTORY.has_tables(&mut self.session).await? => Ok(None),
             history => history,
         }
     }
@@ -221,12 +231,15 @@ impl<'a> Journal<'a> {
         while pages.is_empty() || pages.len() % BATCH_FRAMES as usize == 1 {
             pages.push(1);
         }
+        let searched = Arc::clone(snapshot);
+        let unused = Arc::new(run_blocking(move || searched.unused_of_written_pages()).await??);
         let mut batches = pages.chunks(BATCH_FRAMES as usize).peekable();
         while let Some(pages) = batches.next() {
             let size = if batches.peek().is_none() { size } else { 0 };
             let (snapshot, pages, frames) =
                 (Arc::clone(snapshot), pages.to_vec(), pages.len() as u64);
-            let content = run_blocking(move || encode(&snapshot, &pages, size)).await??;
+            let unused = Arc::clone(&unused);
+            let content = run_blocking(move || encode(&snapshot, &unused, &pages, size)).await??;
             let first = u64::from(history.frames) + 1;
             let numbers = [history.generation.into(), first, frames];
             let insert = "INSERT INTO batch VALUES (?1, ?2, ?3, ?4, ?5)";
@@ -282,14 +295,14 @@ impl<'a> Journal<'a> {
 }
 
 /// Encodes frames as in SQLite's WAL, without salts and checksums. The last one has `size`, which is 0 unless it commits.
-fn encode(snapshot: &Export, pages: &[u32], size: u32) -> Result<Bytes, Failure> {
+fn encode(snapshot: &Export, unused: &Unused, pages: &[u32], size: u32) -> Result<Bytes, Failure> {
     let mut frames = BytesMut::with_capacity(pages.len() * FRAME_BYTES);
     for (at, page_no) in (1..).zip(pages) {
         frames.put_u32(*page_no);
         frames.put_u32(if at == pages.len() { size } else { 0 });
         frames.resize(at * FRAME_BYTES, 0);
         let (_, page) = frames.split_at_mut(at * FRAME_BYTES - PAGE_BYTES);
-        snapshot.read(*page_no, page)?;
+        snapshot.read(unused, *page_no, page)?;
     }
     Ok(frames.freeze())
 }

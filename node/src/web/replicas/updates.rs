@@ -14,9 +14,9 @@ use super::journal::{History, Journal};
 use super::tickets::LIFETIME;
 use super::{changed, other_history};
 use crate::replica::handle::Handle;
+use crate::sessions::deletion::REPLICA_HISTORY;
 use crate::sessions::export::{Export, run_blocking};
 use crate::sessions::failure::Failure;
-use crate::sessions::replica_histories;
 
 /// A history begins at a random generation up to this one, so that a replica of another history does not find its own.
 const MAX_FIRST_GENERATION: u64 = 1 << 31;
@@ -142,9 +142,9 @@ impl Updater {
             let checked = last.filter(|it| it.history.log_index == history.log_index);
             let after = checked.map_or(history.log_index, |it| it.checked);
             pages = changed_pages(handle, name, after, index).await?;
-            // A leader of an earlier release has dropped the database.
+            // The history has begun while the database was being dropped.
             if !pages.is_empty() && snapshot.is_none() {
-                replica_histories::end(handle, name).await?;
+                REPLICA_HISTORY.end(handle, name).await?;
                 known = None;
             }
         }

@@ -1,5 +1,6 @@
 //! Change data capture on a cluster in this process: no change is missing, whichever node serves the feed.
 
+mod deletion;
 mod event_source;
 mod http;
 mod position_forms;
@@ -331,9 +332,9 @@ async fn writes_continue_without_a_journal() {
     node.stop().await;
 }
 
-/// Deleting, recreating and importing a database is reported as changes to its tables, and a copy can follow them.
+/// Importing a database is reported as changes to its tables, and a copy can follow them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deletion_and_import_are_reported() {
+async fn an_import_is_reported() {
     let root = tempfile::tempdir().unwrap();
     let mut options = Options::default();
     options.checkpoint_bytes = 16 << 10;
@@ -347,19 +348,11 @@ async fn deletion_and_import_are_reported() {
     assert!(begun.is_empty(), "{begun:?}");
     let copy = writer.with_database("copy");
     run(&copy, "CREATE TABLE t(a INTEGER PRIMARY KEY, b)").await;
-    // Enough data to be checkpointed before the deletion.
+    // Enough data to be checkpointed before the import.
     let fill = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 200) \
                 INSERT INTO t SELECT x, hex(randomblob(100)) FROM n";
     run(&writer, fill).await;
-    writer.drop_database("app").await.unwrap();
-    // Connections to the deleted database refuse to continue with the new one.
-    let writer = client(node.address()).await;
-    run(
-        &writer,
-        "CREATE TABLE t(a INTEGER PRIMARY KEY, b); CREATE INDEX i ON t(b)",
-    )
-    .await;
-    run(&writer, "INSERT INTO t VALUES (3, 'new'), (4, 'newer')").await;
+    run(&writer, "CREATE INDEX i ON t(b)").await;
 
     let other = writer.with_database("other");
     run(
@@ -383,7 +376,7 @@ async fn deletion_and_import_are_reported() {
     let events = all(writer.changes(until_now(ChangesFrom::First)).await).await;
     assert!(events.is_sorted_by_key(|event| event.position));
     let dropped = events.iter().filter(|event| told(event).0 == "drop");
-    assert!(dropped.count() >= 2, "the table, and the index later on");
+    assert!(dropped.count() >= 1, "the index");
     for event in &events {
         run(&copy, &statement(&event.change)).await;
     }

@@ -37,7 +37,7 @@ async fn log_in(nodes: &[Node], name: &str) -> Client {
 }
 
 /// Sends an HTTP request as a user, and returns the response body.
-async fn http(node: &Node, name: &str, request: &str, body: &str) -> String {
+pub(super) async fn http(node: &Node, name: &str, request: &str, body: &str) -> String {
     let mut stream = TcpStream::connect(node.address()).await.unwrap();
     let (basic, len) = (base64(format!("{name}:{name}").as_bytes()), body.len());
     let message = format!(
@@ -200,7 +200,8 @@ async fn whole_databases() {
     bob.execute("CREATE TABLE u(a)", params![]).await.unwrap();
     let mut file = Vec::new();
     bob.export_to("app", &mut file, |_| {}).await.unwrap();
-    bob.drop_database("app").await.unwrap();
+    let drop = "DROP TABLE t; DROP TABLE u";
+    bob.execute(drop, params![]).await.unwrap();
     let import = ImportOptions {
         database: "app".to_owned(),
         page_size: 4096,

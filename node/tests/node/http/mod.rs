@@ -2,6 +2,7 @@
 
 mod client;
 mod cluster;
+mod deleted_rows;
 mod disabled;
 mod dump_cases;
 mod dumps;
@@ -9,6 +10,7 @@ mod files;
 mod follower_reads;
 mod handover;
 mod lost_responses;
+mod new_names;
 mod outcomes;
 mod page;
 mod parameters;

@@ -13,14 +13,14 @@ fn header(frame: &[u8]) -> [usize; 2] {
     [0, 4].map(|at| u32::from_be_bytes(frame[at..at + 4].try_into().unwrap()) as usize)
 }
 
-struct Replica {
-    file: Vec<u8>,
+pub(super) struct Replica {
+    pub(super) file: Vec<u8>,
     generation: u64,
     frames: usize,
 }
 
 impl Replica {
-    async fn open(at: &str) -> Self {
+    pub(super) async fn open(at: &str) -> Self {
         let info = ask(at, "GET /app/info", "").await.json();
         let generation = info["current_generation"].as_u64().unwrap();
         let file = ask(at, &format!("GET /app/export/{generation}"), "").await;
@@ -32,7 +32,7 @@ impl Replica {
     }
 
     /// Asks for `count` frames at a time.
-    async fn sync(&mut self, at: &str, count: usize) {
+    pub(super) async fn sync(&mut self, at: &str, count: usize) {
         loop {
             let (generation, from) = (self.generation, self.frames + 1);
             let answer = ask(

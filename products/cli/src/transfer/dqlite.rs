@@ -81,7 +81,7 @@ async fn import(args: ImportDqliteArgs) -> Result<()> {
     }
     // Connect first, so that a wrong address is reported before gigabytes are written.
     let client = cluster::connect(&args.servers).await?;
-    let place = temporary(&std::env::temp_dir())?;
+    let place = temporary(&tempfile::env::temp_dir())?;
     let written = write(directory, &place, &args.database).await?;
     send(&client, &written, &args).await
 }
@@ -118,7 +118,7 @@ async fn send(client: &Client, databases: &[Database], args: &ImportDqliteArgs) 
         },
     };
     let names = databases.iter().map(|database| database.name.as_str());
-    refuse_existing(client, &options, names).await?;
+    refuse_existing(client, args.replace, names).await?;
     let mut failures = 0;
     for Database { name, path, .. } in databases {
         match load(client, path, &args.directory, name, &options).await {

@@ -1,14 +1,14 @@
 //! `ferrolite import`, also available as `ferrolite restore`.
 
 mod dump;
-pub(super) mod pages;
+pub mod pages;
 pub mod triggers;
 
 use std::path::{Path, PathBuf};
 
 use anstream::println;
 use clap::Args;
-use ferrolite_client::ConversionOptions;
+use ferrolite_client::{Client, ConversionOptions};
 use ferrolite_pager::format::RawHeader;
 use ferrolite_sql_text::collations::Replacement;
 
@@ -74,6 +74,9 @@ pub struct ImportArgs {
     /// The options for tabular files.
     #[command(flatten)]
     pub table: TableArgs,
+    /// The client with which an SQLite file is imported, instead of one for `servers`.
+    #[arg(skip)]
+    pub client: Option<Client>,
 }
 
 /// Runs `ferrolite import`.
@@ -197,7 +200,10 @@ impl ImportArgs {
                 input.name()
             ));
         }
-        let client = cluster::connect(&self.servers).await?;
+        let client = match &self.client {
+            Some(client) => client.clone(),
+            None => cluster::connect(&self.servers).await?,
+        };
         let collations = self.collation.iter().map(Replacement::listed);
         let options = pages::Options {
             replace: self.replace,
@@ -207,7 +213,7 @@ impl ImportArgs {
                 without: self.without.iter().cloned().chain(collations).collect(),
             },
         };
-        pages::refuse_existing(&client, &options, [database]).await?;
+        pages::refuse_existing(&client, self.replace, [database]).await?;
         pages::load(&client, path, name, database, &options).await
     }
 }

@@ -4,27 +4,22 @@
 //! shell, so that cleanup still runs. For SIGKILL on Unix, a small child process waits for this one to exit and removes the
 //! directory. The next run removes anything that remains, for example after a power failure.
 
-use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitCode};
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anstream::println;
 use clap::Args;
 use ferrolite_cli::{ShellOptions, run_shell};
+use ferrolite_node::temporary::TemporaryDirectory;
 use ferrolite_node::{Error, Node, Options};
-use tempfile::TempDir;
 
 use super::{fail_after_log, io_error};
 use crate::sys;
 
 /// The file that stores the nodes' addresses, so that a playground can be reopened.
 const ADDRESSES: &str = "playground-addresses";
-/// The name prefix of the temporary directories.
-const TEMPORARY: &str = "ferrolite-playground-";
-/// A file in each of them that is locked while the playground runs.
-const IN_USE: &str = "in-use";
 /// The timeout for the nodes to agree on a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(5);
@@ -70,9 +65,11 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
     let (directory, temporary) = match &args.data_dir {
         Some(directory) => (directory.clone(), None),
         None => {
-            let made = Temporary::new(&std::env::temp_dir());
+            let made = TemporaryDirectory::new(&std::env::temp_dir());
             let made = made.map_err(io_error("creating a temporary directory"))?;
-            (made.directory.path().to_owned(), Some(made))
+            // A killed playground leaves nothing, even if Ferrolite never runs again.
+            let remover = sys::spawn_remover(made.path());
+            (made.path().to_owned(), Some((made, remover)))
         }
     };
     let begun = Instant::now();
@@ -116,65 +113,7 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
         // Stop without a leadership transfer, because the last nodes would have no successor.
         node.stop().await;
     }
-    if let Some(temporary) = temporary {
-        temporary
-            .close()
-            .map_err(io_error("removing the temporary directory"))?;
-    }
     Ok(status)
-}
-
-/// The temporary directory of a playground. It is removed on drop, and also if the process is killed.
-struct Temporary {
-    directory: TempDir,
-    /// The cleanup process, or `None` on a system without a shell.
-    _remover: Option<Child>,
-    /// Locked until the process ends.
-    _in_use: File,
-}
-
-impl Temporary {
-    /// Creates a directory in `parent`, and removes the leftovers of earlier runs.
-    fn new(parent: &Path) -> io::Result<Self> {
-        let directory = tempfile::Builder::new()
-            .prefix(TEMPORARY)
-            .tempdir_in(parent)?;
-        // Lock the file before giving it its name, so that another run does not treat this directory as a leftover.
-        let new = directory.path().join("new");
-        let in_use = File::create_new(&new)?;
-        in_use.lock()?;
-        std::fs::rename(new, directory.path().join(IN_USE))?;
-        let user = sys::owner(&directory.path().metadata()?);
-        for entry in std::fs::read_dir(parent)?.flatten() {
-            let is_one = entry.file_name().to_string_lossy().starts_with(TEMPORARY);
-            let is_own = |about: std::fs::Metadata| about.is_dir() && sys::owner(&about) == user;
-            if is_one && entry.metadata().is_ok_and(is_own) {
-                remove_unused(&entry.path());
-            }
-        }
-        let remover = sys::spawn_remover(directory.path());
-        Ok(Self {
-            directory,
-            _remover: remover.ok(),
-            _in_use: in_use,
-        })
-    }
-
-    /// Removes the directory.
-    fn close(self) -> io::Result<()> {
-        // On Windows, an open file may keep its directory from being removed.
-        #[cfg(windows)]
-        drop(self._in_use);
-        self.directory.close()
-    }
-}
-
-/// Removes the directory of a playground that has ended. A failure is only logged.
-fn remove_unused(directory: &Path) {
-    let is_unused = File::open(directory.join(IN_USE)).is_ok_and(|file| file.try_lock().is_ok());
-    if is_unused && let Err(error) = std::fs::remove_dir_all(directory) {
-        log::warn!("cannot remove {}: {error}", directory.display());
-    }
 }
 
 /// Starts the nodes: a new cluster, or the one that the directory holds.
@@ -228,41 +167,18 @@ fn read_addresses(directory: &Path) -> Result<Vec<String>, Error> {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Leftovers of killed playgrounds are removed, and the directories of running ones are kept.
-    #[test]
-    fn leftovers_are_removed() {
-        let parent = tempfile::tempdir().unwrap();
-        let running = Temporary::new(parent.path()).unwrap();
-        let Temporary {
-            directory,
-            _remover,
-            _in_use,
-        } = Temporary::new(parent.path()).unwrap();
-        let killed = directory.keep();
-        // Closing the file is not enough, because a child that another test is spawning may have inherited it.
-        _in_use.unlock().unwrap();
-        std::fs::write(killed.join("data"), "much").unwrap();
-        std::fs::create_dir(parent.path().join("ferrolite-playground-mine")).unwrap();
-        let next = Temporary::new(parent.path()).unwrap();
-        assert!(!killed.exists());
-        assert!(running.directory.path().exists() && next.directory.path().exists());
-        assert!(parent.path().join("ferrolite-playground-mine").exists());
-    }
-
     /// The directory of a killed playground is removed even if there is no later run.
-    #[cfg(unix)]
     #[test]
     fn a_killed_playground_leaves_nothing() {
         let parent = tempfile::tempdir().unwrap();
-        let made = Temporary::new(parent.path()).unwrap();
-        let killed = made.directory.keep();
-        std::fs::create_dir(killed.join("node-1")).unwrap();
-        let mut remover = made._remover.unwrap();
+        let killed = parent.path().join("killed");
+        std::fs::create_dir_all(killed.join("node-1")).unwrap();
+        let mut remover = sys::spawn_remover(&killed).unwrap();
         // Close the pipe, as the system does when a process ends.
         drop(remover.stdin.take());
         remover.wait().unwrap();

@@ -17,7 +17,6 @@ use super::identity::{self, Identity};
 use super::named::Named;
 use super::notify;
 use super::recorded::Arguments;
-use super::temporary::Temporary;
 use crate::sys;
 
 #[derive(Debug, Clone, Args)]
@@ -503,7 +502,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     let mut hangup = sys::hangup_signal().map_err(signals)?;
     let no_temporary = super::io_error("creating a directory for temporary files");
     sys::restrict_umask();
-    let temporary = Temporary::replace_missing(directory).map_err(no_temporary)?;
+    super::temporary::replace_missing(directory).map_err(no_temporary)?;
     let listeners = listeners_of(&args.listen)?;
     let listen_addresses: Vec<String> =
         listeners.iter().map(|on| on.address().to_owned()).collect();
@@ -522,11 +521,6 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
-    if let Some(temporary) = &temporary
-        && let Err(error) = temporary.remove_leftovers()
-    {
-        log::warn!(error:%; "cannot remove the temporary files of an earlier run");
-    }
     // They have been logged, but must stand out at any log level.
     for warning in node.missing_settings() {
         super::print_error(format_args!("ferrolite serve: warning: {warning}"));

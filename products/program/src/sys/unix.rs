@@ -58,12 +58,6 @@ pub(crate) fn temporary_file_builder(mode: u32) -> tempfile::Builder<'static, 's
     builder
 }
 
-/// Returns the user id of a file's owner.
-#[cfg(feature = "shell")]
-pub(crate) fn owner(metadata: &std::fs::Metadata) -> u32 {
-    std::os::unix::fs::MetadataExt::uid(metadata)
-}
-
 /// Spawns a process that removes `directory` when its standard input is closed. In its own process group, it receives
 /// no signals from the terminal.
 #[cfg(feature = "shell")]

@@ -64,12 +64,6 @@ pub(crate) fn temporary_file_builder(_mode: u32) -> tempfile::Builder<'static, '
     tempfile::Builder::new()
 }
 
-/// Returns the same value for all files. Each user has a temporary directory of their own.
-#[cfg(feature = "shell")]
-pub(crate) fn owner(_metadata: &std::fs::Metadata) -> u32 {
-    0
-}
-
 /// Not supported: the next playground removes the directory of a killed one.
 #[cfg(feature = "shell")]
 pub(crate) fn spawn_remover(_directory: &std::path::Path) -> io::Result<std::process::Child> {

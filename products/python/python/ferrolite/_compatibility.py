@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import _constants as constants
-from . import _install
+from . import _install, _process
 from ._cluster import ClusterMethods
 from ._codes import SQLITE_DONE
 from ._errors import NotSupportedError, OperationalError, ProgrammingError
@@ -118,7 +118,7 @@ class CompatibilityMethods(ClusterMethods):
 
         if name != "main":
             raise OperationalError(f"unknown database {name}: only main can be copied")
-        with tempfile.TemporaryDirectory(prefix="ferrolite-") as directory:
+        with tempfile.TemporaryDirectory(dir=_process.private_directory()) as directory:
             yield os.path.join(directory, "copy.db")
 
     def _export_committed(self, path: str) -> None:

@@ -63,6 +63,9 @@ def prepare_for_node() -> None:
             "cannot start a node in a child of fork() whose parent was running one; "
             "start nodes only after forking, or use the spawn method of multiprocessing"
         )
+    # Without it, only the statements that need a temporary file fail.
+    with contextlib.suppress(OSError):
+        private_directory()
     with state.lock:
         if state.logging is None:
             logs = _native.start_logging()
@@ -118,11 +121,18 @@ def node_in(directory: str) -> Node | None:
     return next((node for node in _state().nodes if node.directory == directory), None)
 
 
+def private_directory() -> str:
+    """Returns the directory for all temporary files. If the process is killed, the next one removes it."""
+    import tempfile
+
+    return _native.claim_temporary_directory(tempfile.gettempdir())
+
+
 def temporary_directory() -> str:
     """Creates a directory that is deleted at exit."""
     import tempfile
 
-    path = tempfile.mkdtemp(prefix="ferrolite-")
+    path = tempfile.mkdtemp(dir=private_directory())
     _state().temporary_directories.append(path)
     return path
 
@@ -135,6 +145,7 @@ def _stop() -> None:
     for step in before_exit:
         step()
     with contextlib.ExitStack() as steps:
+        steps.callback(_native.release_temporary_directory)
         if state.logging is not None:
             logs, thread = state.logging
             steps.callback(thread.join, 5)

@@ -90,6 +90,9 @@ impl Editor {
         let revoke = "DELETE FROM allowed WHERE user = ? AND database = ?";
         self.run(revoke, (name, database)).await?;
         if level > Level::None {
+            if database != EVERY && database.contains('*') {
+                return Err(UserError::Pattern(database.to_owned()).into());
+            }
             let grant = "INSERT INTO allowed (user, database, level) VALUES (?, ?, ?)";
             self.run(grant, (name, database, level.name())).await?;
         }

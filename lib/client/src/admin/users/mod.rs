@@ -12,8 +12,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ferrolite_users::TokenHash;
 use ferrolite_users::password::{self, HashError};
 use ferrolite_users::rqlite::ImportedUser;
-pub use ferrolite_users::schema::EVERY;
-use ferrolite_users::schema::{CHANGE_PASSWORD, DATABASE};
+use ferrolite_users::schema::CHANGE_PASSWORD;
+pub use ferrolite_users::schema::{DATABASE, EVERY};
 pub use ferrolite_users::{Key, KeyError, Level, Token, rqlite};
 
 use self::editor::Editor;

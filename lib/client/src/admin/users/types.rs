@@ -98,6 +98,11 @@ pub enum UserError {
     /// The name is empty or `*`, or contains a colon or a NUL.
     #[error("invalid user name {0:?}")]
     InvalidName(String),
+    /// The database of a grant has a `*` in its name.
+    #[error(
+        "cannot grant access to {0:?}: patterns are not supported; grant each database by its name, or * for all databases"
+    )]
+    Pattern(String),
     /// A cluster with users or keys must keep an administrator.
     #[error("nothing was changed: the cluster would have no administrator")]
     NoAdministrator,

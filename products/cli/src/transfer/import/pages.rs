@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
+use ferrolite_client::users::DATABASE as USERS;
 use ferrolite_client::{Client, ConversionOptions, ImportOptions, ImportProgress};
 use tokio::io::{AsyncRead, AsyncSeekExt, ReadBuf};
 
@@ -27,9 +28,12 @@ pub(in crate::transfer) struct Options {
 const EMPTY_BYTES: u64 = 4096;
 
 /// Rejects an existing database before a large upload starts. The server makes the final check.
-pub(in crate::transfer) async fn refuse_existing<'n>(
+///
+/// # Errors
+/// Also fails if the databases cannot be listed.
+pub async fn refuse_existing<'n>(
     client: &Client,
-    options: &Options,
+    replaces: bool,
     databases: impl IntoIterator<Item = &'n str>,
 ) -> Result<()> {
     let listed = cluster::databases(client).await?;
@@ -38,7 +42,7 @@ pub(in crate::transfer) async fn refuse_existing<'n>(
         .filter(|database| database.size_bytes > EMPTY_BYTES);
     let exists = |name: &&str| has_tables.clone().any(|database| database.name == *name);
     match databases.into_iter().find(exists) {
-        Some(name) if !options.replace => Err(already_exists(name, "")),
+        Some(name) if !replaces => Err(already_exists(name, "")),
         _ => Ok(()),
     }
 }
@@ -104,8 +108,11 @@ pub(in crate::transfer) async fn load(
     })?;
     let summary = rate(found.total_bytes(), started.elapsed());
     notes.iter().flatten().for_each(|note| warn(note));
-    let broken = super::triggers::warnings(&client.with_database(database)).await;
-    broken.iter().for_each(|warning| warn(warning));
+    // The client may have lost its rights with the import of the users.
+    if database != USERS {
+        let broken = super::triggers::warnings(&client.with_database(database)).await;
+        broken.iter().for_each(|warning| warn(warning));
+    }
     Ok(summary)
 }
 

@@ -1,5 +1,7 @@
 //! `ferrolite restore`: point-in-time recovery from a backup. Given an SQLite file, it is equivalent to `import`.
 
+mod cluster;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use ferrolite_cli::{
 use ferrolite_node::backup::{
     Archive, Backup, ClockStep, Database, Event, PlanError, Rebuilt, Target, Time,
 };
+use ferrolite_node::temporary::TemporaryDirectory;
 use ferrolite_pager::{Directory, FileNames};
 use ferrolite_wal::backend::paths;
 use serde_json::json;
@@ -18,9 +21,6 @@ use serde_json::json;
 use super::coverage::{self, Waiter, Wanted};
 use super::selector::{choices, title};
 use super::{BackupSelector, describe, failed, is_backup, local_time, read_error, spans_to_json};
-
-/// The database with the users of a cluster.
-const USERS: &str = "ferrolite.users";
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -298,7 +298,7 @@ impl<'a> Destination<'a> {
     }
 
     /// Creates the staging directory, next to the destination files so that they need not be copied.
-    fn staging(self) -> Result<tempfile::TempDir> {
+    fn staging(self) -> Result<TemporaryDirectory> {
         let above = |path: &Path| paths::parent(path).to_owned();
         let parent = match self {
             Self::File(file) => above(&paths::resolve(file).map_err(failed)?),
@@ -306,9 +306,7 @@ impl<'a> Destination<'a> {
             Self::Directory(directory) => above(directory),
             Self::Cluster(_) => std::env::temp_dir(),
         };
-        let builder = ferrolite_cli::temporary_directory(".ferrolite-restore-");
-        let made = builder.tempdir_in(&parent);
-        made.map_err(Error::file("cannot write to", parent))
+        TemporaryDirectory::new(&parent).map_err(Error::file("cannot write to", parent))
     }
 }
 
@@ -372,33 +370,19 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     check_end(args.wanted(), archive, &left, is_covered)?;
     let wanted = rebuilt.databases.iter();
     let wanted = wanted.filter(|found| only.is_none_or(|only| only == found.name));
-    let mut wanted: Vec<&Database> = wanted.collect();
+    let wanted: Vec<&Database> = wanted.collect();
     if wanted.is_empty() {
         return Err(unknown(only, &rebuilt, is_covered));
     }
-    // Restore the users last, because the cluster requires authentication once they exist.
-    wanted.sort_by_key(|found| found.name == USERS);
-    let put = |found: &Database, file: &Path| {
-        rebuilt.take(&found.name, file).map_err(failed)?;
-        println!("{}: {}", file.display(), bytes(found.bytes));
-        Ok::<_, Error>(())
+    let files = match to {
+        Destination::File(file) => vec![file.to_owned()],
+        Destination::Directory(directory) => targets(&wanted, directory, args.replace)?,
+        Destination::Cluster(name) => return cluster::import(&args, &rebuilt, wanted, name).await,
     };
-    let mut files = Vec::new();
-    if let Destination::Directory(directory) = to {
-        files = targets(&wanted, directory, args.replace)?;
-    }
-    let mut files = files.iter();
-    for found in wanted {
+    for (found, file) in wanted.into_iter().zip(files) {
         println!("{}", describe_restored(found, &rebuilt));
-        match to {
-            Destination::File(file) => put(found, file)?,
-            Destination::Directory(_) => files.next().map_or(Ok(()), |file| put(found, file))?,
-            Destination::Cluster(name) => {
-                let file = rebuilt.file(&found.name).map_err(failed)?;
-                let import = args.import(file, name.unwrap_or(&found.name).to_owned());
-                ferrolite_cli::import_as(&format!("{} restored", found.name), import).await?;
-            }
-        }
+        rebuilt.take(&found.name, &file).map_err(failed)?;
+        println!("{}: {}", file.display(), bytes(found.bytes));
     }
     Ok(())
 }

@@ -1,0 +1,56 @@
+//! Imports restored databases into a cluster.
+//!
+//! The users come first, so that no database is ever open to other clients than theirs. They would lock this command out, so they
+//! arrive with a token for it. A token outlasts a failover, which the rights of a connection would not.
+
+use anstream::println;
+use ferrolite_cli::{ImportArgs, Result};
+use ferrolite_client::users::DATABASE as USERS;
+use ferrolite_node::backup::{Database, Rebuilt};
+
+use super::{RestoreArgs, describe_restored, failed};
+
+/// The label of that token. Only this process knows the token, so one that it leaves behind gives no access.
+const LABEL: &str = "ferrolite restore";
+
+/// Imports the `wanted` databases. A single one may get another `name`.
+pub(super) async fn import(
+    args: &RestoreArgs,
+    rebuilt: &Rebuilt,
+    mut wanted: Vec<&Database>,
+    name: Option<&str>,
+) -> Result<()> {
+    let mut client = ferrolite_cli::connect(&args.servers).await?;
+    let names = wanted.iter().map(|found| name.unwrap_or(&found.name));
+    ferrolite_cli::refuse_existing(&client, args.replace, names).await?;
+    // Earlier releases allowed such names. Their refusal must not hold up the other databases.
+    wanted.sort_by_key(|found| found.name.contains('*'));
+    let token = match wanted.len() {
+        1 => None,
+        _ => rebuilt.add_token(LABEL).map_err(failed)?,
+    };
+    for found in wanted {
+        println!("{}", describe_restored(found, rebuilt));
+        let file = rebuilt.file(&found.name).map_err(failed)?;
+        let import = ImportArgs {
+            client: Some(client.clone()),
+            ..args.import(file, name.unwrap_or(&found.name).to_owned())
+        };
+        ferrolite_cli::import_as(&format!("{} restored", found.name), import).await?;
+        if let Some(token) = token.as_ref().filter(|_| found.name == USERS) {
+            let builder = args.servers.access.builder()?.token(token.as_str());
+            let connected = builder.servers(&args.servers.addresses).connect().await;
+            client = connected.map_err(failed)?;
+        }
+    }
+    let (users, revoke) = (
+        client.with_database(USERS),
+        "DELETE FROM token WHERE name = ?",
+    );
+    if token.is_some()
+        && let Err(error) = users.execute(revoke, (LABEL,)).await
+    {
+        eprintln!("warning: the token {LABEL:?} may remain, but nobody knows it: {error}");
+    }
+    Ok(())
+}
