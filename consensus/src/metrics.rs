@@ -77,9 +77,9 @@ pub struct Metrics {
     // Reads.
     /// Heartbeat rounds started.
     pub heartbeat_rounds: u64,
-    /// Reads confirmed by a heartbeat round or a lease.
+    /// Reads confirmed by a heartbeat round, appends or a lease.
     pub reads_confirmed: u64,
-    /// Reads confirmed by a lease.
+    /// Reads confirmed by a lease, including that of the only voter.
     pub reads_leased: u64,
     /// Reads that failed.
     pub reads_failed: u64,

@@ -10,6 +10,10 @@
 //! **ReadIndex** establishes the second condition with a *round*: a numbered heartbeat that a quorum acknowledges. A
 //! round cannot confirm a read that began after it, so reads that arrive during a round are batched into the next.
 //!
+//! **Appends** prove the same, if they were sent after the read began: a response names the last append that the follower has received in
+//! this term. No round starts for a read that such appends already cover. Their responses wait for the followers' disks, so the leader
+//! relies on them only while they are about as quick as rounds. If they stall, the next regular heartbeat confirms the read.
+//!
 //! A **lease** avoids the round. After the start of an acknowledged round, leader stickiness (see `election.rs`)
 //! prevents another election for the minimum election timeout. `TimeoutNow` overrides stickiness, so a leader that has
 //! sent it uses no lease for the rest of its term.
@@ -35,15 +39,22 @@ const IDLE_HEARTBEATS_PER_TIMEOUT: u64 = 3;
 /// Number of idle heartbeats that repeat a round number before a new round starts.
 const MAX_ROUND_REPEATS: u32 = 6;
 
+/// A read, and the first round and the first append that follow it.
+#[derive(Debug)]
+struct Read {
+    token: u64,
+    index: Index,
+    round: u64,
+    seq: u64,
+}
+
 /// Pending reads and heartbeat rounds.
 #[derive(Debug, Default)]
 pub(crate) struct ReadIndexQueue {
     /// Tokens of reads that wait for the leader's first commit in its term.
     awaiting_commit: VecDeque<u64>,
-    /// Reads that wait for the next round: token and read index.
-    queued: VecDeque<(u64, Index)>,
-    /// Reads that wait for a started round: round, token and read index.
-    inflight: VecDeque<(u64, u64, Index)>,
+    /// Reads that wait for a quorum, oldest first.
+    pending: VecDeque<Read>,
     /// The latest round.
     round: u64,
     /// Number of heartbeats that have repeated `round`.
@@ -52,6 +63,11 @@ pub(crate) struct ReadIndexQueue {
     started: VecDeque<(u64, u64)>,
     /// Start time of the latest confirmed round.
     confirmed_at: Option<u64>,
+    /// The sequence number and start time of the append that is being timed.
+    timed: Option<(u64, u64)>,
+    /// How long a quorum took to respond to the latest confirmed round, and to the latest timed append.
+    round_ms: u64,
+    append_ms: u64,
     /// Whether `TimeoutNow` was sent in this term, which disables the lease.
     lease_forfeited: bool,
 }
@@ -61,8 +77,7 @@ impl ReadIndexQueue {
     pub(crate) fn len(&self) -> usize {
         self.awaiting_commit
             .len()
-            .saturating_add(self.queued.len())
-            .saturating_add(self.inflight.len())
+            .saturating_add(self.pending.len())
     }
 
     /// Returns the number of unconfirmed rounds.
@@ -83,6 +98,17 @@ impl ReadIndexQueue {
     pub(crate) const fn forfeit_lease(&mut self) {
         self.lease_forfeited = true;
     }
+
+    /// Starts to time an append, unless an earlier one is being timed.
+    pub(crate) fn time_append(&mut self, seq: u64, now: u64) {
+        self.timed.get_or_insert((seq, now));
+    }
+
+    /// Whether appends take at most twice as long as rounds, within the resolution of the clock.
+    fn are_appends_quick(&self, now: u64) -> bool {
+        let waited_ms = self.timed.map_or(0, |(_, at)| now.saturating_sub(at));
+        self.append_ms.max(waited_ms) <= self.round_ms.saturating_mul(2).saturating_add(1)
+    }
 }
 
 impl Raft {
@@ -100,13 +126,17 @@ impl Raft {
 
     fn begin_read(&mut self, token: u64) {
         let index = self.commit;
-        if self.configurations.current().is_only_voter(self.options.id) {
-            self.confirm_read(token, index);
-        } else if self.now < self.lease_until() {
+        if self.now < self.lease_until() {
             self.metrics.reads_leased = self.metrics.reads_leased.saturating_add(1);
             self.confirm_read(token, index);
         } else {
-            self.reads.queued.push_back((token, index));
+            let (round, seq) = (self.reads.round.saturating_add(1), self.next_seq);
+            self.reads.pending.push_back(Read {
+                token,
+                index,
+                round,
+                seq,
+            });
         }
     }
 
@@ -155,9 +185,8 @@ impl Raft {
     /// Fails all pending reads after the leader steps down.
     pub(crate) fn fail_reads(&mut self) {
         let reads = core::mem::take(&mut self.reads);
-        let queued = reads.queued.into_iter().map(|(token, _)| token);
-        let inflight = reads.inflight.into_iter().map(|(_, token, _)| token);
-        for token in inflight.chain(queued).chain(reads.awaiting_commit) {
+        let pending = reads.pending.into_iter().map(|read| read.token);
+        for token in pending.chain(reads.awaiting_commit) {
             self.fail_read(token, ReadError::NotLeader);
         }
     }
@@ -221,12 +250,15 @@ impl Raft {
         self.heartbeat_at = self.now.saturating_add(pause);
     }
 
-    /// Starts a round for the queued reads, unless other reads are already in flight.
+    /// Starts a round, unless messages that will confirm the oldest read are in flight.
     pub(crate) fn flush_reads(&mut self) {
-        if self.state == State::Leader
-            && !self.reads.queued.is_empty()
-            && self.reads.inflight.is_empty()
-        {
+        let Some(oldest) = self.reads.pending.front() else {
+            return;
+        };
+        let is_covered = oldest.round <= self.reads.round
+            || (self.reads.are_appends_quick(self.now)
+                && oldest.seq <= self.quorum_reached(u64::MAX, |progress| progress.sent_seq));
+        if !is_covered {
             self.begin_round();
         }
     }
@@ -248,7 +280,7 @@ impl Raft {
         id == self.options.id || progress.is_some_and(|progress| progress.acked_round >= round)
     }
 
-    /// Starts a new heartbeat round that covers all queued reads.
+    /// Starts a new heartbeat round that covers all pending reads.
     pub(crate) fn begin_round(&mut self) {
         self.heartbeat_at = self.now.saturating_add(self.options.heartbeat_ms);
         self.metrics.heartbeat_rounds = self.metrics.heartbeat_rounds.saturating_add(1);
@@ -259,9 +291,6 @@ impl Raft {
             self.reads.started.pop_front();
         }
         self.reads.started.push_back((round, self.now));
-        while let Some((token, index)) = self.reads.queued.pop_front() {
-            self.reads.inflight.push_back((round, token, index));
-        }
         self.send_heartbeats();
         self.confirm_reads();
     }
@@ -297,7 +326,7 @@ impl Raft {
         }
     }
 
-    /// Confirms the reads of every round that a quorum has acknowledged.
+    /// Confirms the reads that precede a round or an append that a quorum has acknowledged.
     pub(crate) fn confirm_reads(&mut self) {
         if self.state != State::Leader {
             return;
@@ -307,10 +336,15 @@ impl Raft {
         let confirmed = acknowledged.min(round);
         while let Some((_, at)) = self.reads.started.pop_front_if(|it| it.0 <= confirmed) {
             self.reads.confirmed_at = Some(at);
+            self.reads.round_ms = self.now.saturating_sub(at);
         }
-        while let Some((_, token, index)) = self.reads.inflight.pop_front_if(|it| it.0 <= confirmed)
-        {
-            self.confirm_read(token, index);
+        let seq = self.quorum_reached(u64::MAX, |progress| progress.acked_seq);
+        if let Some((_, at)) = self.reads.timed.take_if(|it| it.0 <= seq) {
+            self.reads.append_ms = self.now.saturating_sub(at);
+        }
+        let is_confirmed = |read: &mut Read| read.round <= confirmed || read.seq <= seq;
+        while let Some(read) = self.reads.pending.pop_front_if(is_confirmed) {
+            self.confirm_read(read.token, read.index);
         }
     }
 }

@@ -186,8 +186,9 @@ impl Raft {
         };
         let bytes = cost_bytes(&entries);
         progress.sent(entries.last().map(|entry| entry.index), bytes);
-        progress.commit_sent = commit;
+        (progress.commit_sent, progress.sent_seq) = (commit, seq);
         let peer = progress.id;
+        self.reads.time_append(seq, self.now);
         self.next_seq = seq.saturating_add(1);
         self.send(
             peer,
@@ -236,12 +237,14 @@ impl Raft {
         if seq < progress.min_seq || seq >= next_seq {
             return;
         }
+        progress.acked_seq = progress.acked_seq.max(seq);
         match outcome {
             AppendOutcome::StaleTerm => {}
             AppendOutcome::Accepted { matched } if matched > last => self.violation(),
             AppendOutcome::Accepted { matched } => self.on_accepted(from, matched),
             AppendOutcome::Rejected { hint } => self.on_rejected(from, seq, hint),
         }
+        self.confirm_reads();
     }
 
     /// Handles the acknowledgement that the peer has persisted the log up to `matched`.

@@ -106,8 +106,8 @@ impl Raft {
 
     /// Converts all pending work into actions.
     pub(crate) fn flush(&mut self) {
-        self.flush_reads();
         self.flush_replication();
+        self.flush_reads();
         self.flush_snapshot();
         if let Some(seq) = self.saves.begin() {
             // The commit hint must not exceed the durable index: after a crash it is trusted for whichever entry the

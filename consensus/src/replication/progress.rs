@@ -60,6 +60,9 @@ pub(crate) struct Progress {
     pub(crate) mark: Option<(u64, Index)>,
     /// The latest heartbeat round that the peer has acknowledged.
     pub(crate) acked_round: u64,
+    /// Sequence numbers of the latest append that was sent to the peer, and of the latest to which it has responded.
+    pub(crate) sent_seq: u64,
+    pub(crate) acked_seq: u64,
     /// When the peer last responded or had no request outstanding. Initially the time at which tracking began.
     pub(crate) contact_at: u64,
     /// The commit index that the last append carried.
@@ -93,6 +96,8 @@ impl Progress {
             reading: None,
             mark: None,
             acked_round: 0,
+            sent_seq: 0,
+            acked_seq: 0,
             contact_at: now,
             commit_sent: 0,
             applied: 0,

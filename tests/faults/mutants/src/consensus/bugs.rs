@@ -410,8 +410,20 @@ pub const BUGS: &[Bug] = &[
             defect: "a read joins a round that began before it",
             edits: &[statements(
                 "consensus/src/reads.rs",
-                "self.reads.queued.push_back((token, index));",
-                "if self.reads.inflight.is_empty() { self.reads.queued.push_back((token, index)); } else { let round = self.reads.round; self.reads.inflight.push_back((round, token, index)); }",
+                "let (round, seq) = (self.reads.round.saturating_add(1), self.next_seq);",
+                "let (round, seq) = (self.reads.round + u64::from(self.reads.pending.is_empty()), self.next_seq);",
+            )],
+        },
+    },
+    Bug {
+        source: "dissertation 6.4",
+        mutant: Mutant {
+            name: "read-joins-old-append",
+            defect: "an append that was sent before a read confirms it",
+            edits: &[expression(
+                "consensus/src/reads.rs",
+                "read.seq <= seq",
+                "read.seq <= seq.saturating_add(2)",
             )],
         },
     },
