@@ -2,7 +2,7 @@
 //!
 //! A leader that has been acknowledged by a quorum knows until when no other node can be elected
 //! ([`Raft::lease_until`](ferrolite_consensus::Raft::lease_until)). Until then a read needs neither a round of messages
-//! nor the replica: the session checks the lease after it has read. If the lease holds, this node was still the leader
+//! nor the replica: the session checks the lease once the statement has arrived. If the lease holds, this node was still the leader
 //! at that moment, and the result is current.
 //!
 //! The replica updates the expiry whenever it may have changed, and *before* it sends any related message. The lease is

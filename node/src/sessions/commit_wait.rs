@@ -1,8 +1,11 @@
 //! Commit wait: holds back a response until a quorum has what it depends on and, if required, leadership is confirmed.
 
+use tokio::sync::oneshot;
+
 use super::failure::Failure;
 use crate::databases::live::LiveDatabase;
 use crate::error::Error as NodeError;
+use crate::replica::event::Event;
 use crate::replica::handle::Handle;
 
 /// The conditions under which an outcome may be sent to the client.
@@ -13,7 +16,7 @@ pub(crate) struct CommitWait {
     /// The statement's own changes are among those transactions. If they are lost, its outcome is unknown. Otherwise it
     /// has certainly had no effect.
     pub(super) changed: bool,
-    /// This node must be confirmed as the leader at some time after the statement ran.
+    /// This node must be confirmed as the leader at some time after the statement arrived.
     pub(super) confirm: bool,
 }
 
@@ -28,11 +31,47 @@ impl CommitWait {
         }
     }
 
-    /// Whether [`wait_for_commit`] would succeed at once. The conditions are checked in the same order.
-    pub(super) fn is_met(self, handle: &Handle, database: &LiveDatabase) -> bool {
+    /// Whether [`wait_and_confirm`] would succeed at once. The conditions are checked in the same order.
+    pub(super) fn is_met(self, confirmation: &Confirmation, database: &LiveDatabase) -> bool {
         database.commits.is_reached(self.number)
-            && (!self.confirm || handle.holds_lease())
+            && (!self.confirm || matches!(confirmation, Confirmation::Done))
             && !database.sql.is_closed()
+    }
+}
+
+/// The proof that this node was the leader at some time after a statement arrived.
+///
+/// It need not follow the statement's snapshot. No other leader can have committed anything before the statement arrived, and a snapshot
+/// that is taken afterwards has everything that this leader had committed.
+#[derive(Debug)]
+pub(super) enum Confirmation {
+    Unasked,
+    Asked(oneshot::Receiver<Result<(), NodeError>>),
+    Done,
+}
+
+impl Confirmation {
+    /// Asks the quorum now if the statement will probably need it, so that both run at the same time.
+    pub(super) fn begin(handle: &Handle, is_likely: impl FnOnce() -> bool) -> Self {
+        if handle.holds_lease() {
+            return Self::Done;
+        }
+        if !is_likely() {
+            return Self::Unasked;
+        }
+        let (answer, answered) = oneshot::channel();
+        handle.send(Event::Confirm(answer));
+        Self::Asked(answered)
+    }
+
+    pub(super) async fn wait(&mut self, handle: &Handle) -> Result<(), NodeError> {
+        match std::mem::replace(self, Self::Unasked) {
+            Self::Unasked => handle.confirm().await?,
+            Self::Asked(answered) => answered.await.unwrap_or(Err(NodeError::Stopped))?,
+            Self::Done => {}
+        }
+        *self = Self::Done;
+        Ok(())
     }
 }
 
@@ -45,13 +84,12 @@ pub(super) async fn wait_for_commit(
     wait_and_confirm(database, release, handle.confirm()).await
 }
 
-/// Waits until a quorum has what an outcome depends on. Then, if a confirmation is required, starts and awaits
-/// `confirmed`.
+/// Waits until a quorum has what an outcome depends on. Then, if a confirmation is required, awaits `confirmed`.
 ///
 /// The commit does not replace the confirmation, even if the statement had to wait for it. The statement may depend on
 /// entries that were proposed before it began. If this node was paused, a quorum may have acknowledged them long ago
 /// and elected another leader since, while this node processes the acknowledgements only now.
-async fn wait_and_confirm(
+pub(super) async fn wait_and_confirm(
     database: &LiveDatabase,
     release: CommitWait,
     confirmed: impl Future<Output = Result<(), NodeError>>,

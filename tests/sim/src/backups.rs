@@ -137,6 +137,7 @@ async fn compare_times(world: &World, backup: &SimBackup) -> Result<(), Error> {
     let disagree = [
         Fault::Drift,
         Fault::Jump,
+        Fault::StoppedClock,
         Fault::Members,
         Fault::Files,
         Fault::WallClock,

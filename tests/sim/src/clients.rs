@@ -56,7 +56,7 @@ impl ClientWorld {
 
 impl ClientWorld {
     fn timeout(&self, client: u64) -> Duration {
-        let is_short = self.world.plan.has(Fault::Suspension)
+        let is_short = self.world.plan.has_suspensions()
             && !self.world.is_healed()
             && client.is_multiple_of(2);
         if is_short { SHORT_TIMEOUT } else { TIMEOUT }
@@ -144,7 +144,7 @@ impl workloads::World for ClientWorld {
 
     async fn pause(&self, time: Duration) {
         tokio::time::sleep(time).await;
-        if self.world.plan.has(Fault::Suspension) && !self.world.is_healed() {
+        if self.world.plan.has_suspensions() && !self.world.is_healed() {
             // A client that never pauses already has a request in flight when a process is suspended. A stale response
             // is detectable only if its request was sent after other requests were answered.
             let long = {

@@ -83,7 +83,7 @@ pub(crate) async fn inject(world: Rc<World>, fault: Fault) {
             Fault::Transfer => transfer(&world, &mut rng).await,
             Fault::Members => members(&world, &mut rng).await,
             Fault::Restart => restart(&world, &mut rng).await,
-            Fault::Suspension => suspend(&world, &mut rng).await,
+            Fault::Suspension | Fault::StoppedClock => suspend(&world, &mut rng, fault).await,
             Fault::LogCorruption => corrupt_log(&world, &mut rng),
             Fault::Stall => stall(&world, &mut rng).await,
             Fault::Bucket => fail_bucket(&world, &mut rng).await,

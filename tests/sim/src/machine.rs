@@ -21,13 +21,14 @@ use tokio::time::Instant;
 /// A disk capacity that no simulation reaches.
 pub(crate) const DEFAULT_CAPACITY: u64 = 1 << 30;
 
-/// A clock that drifts and may jump ahead.
+/// A clock that drifts, and may jump ahead or stop.
 #[derive(Debug)]
 pub(crate) struct MachineClock {
     start: Instant,
     /// The drift relative to true time, in parts per million.
     drift_ppm: i64,
     jumped_ms: AtomicU64,
+    stopped_ms: AtomicU64,
     /// The last reading, which keeps the clock monotonic.
     last_ms: AtomicU64,
     wall_offset_ms: AtomicI64,
@@ -39,6 +40,7 @@ impl MachineClock {
             start: Instant::now(),
             drift_ppm,
             jumped_ms: AtomicU64::new(0),
+            stopped_ms: AtomicU64::new(0),
             last_ms: AtomicU64::new(0),
             wall_offset_ms: AtomicI64::new(0),
         }
@@ -50,6 +52,13 @@ impl MachineClock {
 
     pub(crate) fn jump(&self, ms: u64) {
         self.jumped_ms.fetch_add(ms, Ordering::Relaxed);
+    }
+
+    /// Sets the clock back. Being monotonic, it keeps its reading until that much time has passed.
+    pub(crate) fn stop_for(&self, time: Duration) {
+        self.now_ms();
+        let ms = u64::try_from(time.as_millis()).unwrap_or(0);
+        self.stopped_ms.fetch_add(ms, Ordering::Relaxed);
     }
 }
 
@@ -63,12 +72,12 @@ impl SimClock for MachineClock {
         let off = passed.saturating_mul(self.drift_ppm) / 1_000_000;
         let shown = u64::try_from(passed.saturating_add(off)).unwrap_or(0);
         let shown = shown.saturating_add(self.jumped_ms.load(Ordering::Relaxed));
+        let shown = shown.saturating_sub(self.stopped_ms.load(Ordering::Relaxed));
         self.last_ms.fetch_max(shown, Ordering::Relaxed).max(shown)
     }
 }
 
-/// The suspension state of a machine's process. While the process is suspended, its clock keeps running and its
-/// messages are queued.
+/// The suspension state of a machine's process. While the process is suspended, its messages are queued.
 #[derive(Debug, Default)]
 pub(crate) struct Suspension {
     is_suspended: Cell<bool>,

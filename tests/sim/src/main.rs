@@ -206,7 +206,10 @@ fn main() -> ExitCode {
 
 fn one(arguments: &Arguments, seed: u64) -> Report {
     let mut plan = Plan::draw(seed, arguments.workload);
-    plan.lease |= arguments.leases;
+    if arguments.leases {
+        plan.lease = true;
+        plan.faults.remove(&Fault::StoppedClock);
+    }
     plan.encrypted = arguments.encrypted;
     plan.tiny_thresholds = arguments.tiny_thresholds;
     plan.moments = arguments.moments.unwrap_or(plan.moments);

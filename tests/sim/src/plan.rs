@@ -89,6 +89,8 @@ pub enum Fault {
     MemberCopy,
     /// The transactions of two clients in three are concurrent.
     Concurrent,
+    /// A machine is paused, and its clock stands still meanwhile. No seed selects this together with leases, which it breaks.
+    StoppedClock,
 }
 
 impl Fault {
@@ -98,6 +100,7 @@ impl Fault {
         let all = all.chain(Self::DISASTERS).copied();
         all.chain([Self::FollowerReads, Self::Bandwidth, Self::Concurrent])
             .chain(Self::ACCIDENTS)
+            .chain([Self::StoppedClock])
     }
 
     /// Accidents of a single node, which are selected last.
@@ -189,6 +192,7 @@ impl fmt::Display for Fault {
             Self::FollowerReads => "follower reads",
             Self::Bandwidth => "bandwidth",
             Self::Concurrent => "concurrent",
+            Self::StoppedClock => "stopped clock",
             Self::Files => "files",
             Self::ReadErrors => "read errors",
             Self::TornSectors => "torn sectors",
@@ -383,6 +387,9 @@ impl Plan {
         if rng_for(seed, "concurrent", 0).u8(..100) < 35 {
             plan.faults.insert(Fault::Concurrent);
         }
+        if rng_for(seed, "stopped clock", 0).u8(..100) < 35 && !plan.lease {
+            plan.faults.insert(Fault::StoppedClock);
+        }
         let mut backup = rng_for(seed, "backup", 0);
         plan.keep = (backup.u8(..3) == 0).then(|| Duration::from_millis(backup.u64(1_000..8_000)));
         plan.snapshot_log_bytes = *backup
@@ -395,6 +402,11 @@ impl Plan {
     #[must_use]
     pub fn has(&self, fault: Fault) -> bool {
         self.faults.contains(&fault)
+    }
+
+    /// Returns whether processes are suspended, with or without their clocks.
+    pub(crate) fn has_suspensions(&self) -> bool {
+        self.has(Fault::Suspension) || self.has(Fault::StoppedClock)
     }
 
     /// Returns the random number generator for one part of this simulation.

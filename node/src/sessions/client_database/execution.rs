@@ -11,7 +11,7 @@ use super::{ClientDatabase, SessionState};
 use crate::sessions::client_session::{
     ClientSession, Ended, Ending, Grants, RunResult, attachments,
 };
-use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
+use crate::sessions::commit_wait::{CommitWait, Confirmation, wait_and_confirm};
 use crate::sessions::failure::Failure;
 use crate::sessions::group_commit::queue::{self, WriteRequest};
 use crate::sessions::params::Params;
@@ -42,6 +42,8 @@ impl ClientDatabase {
         if !F::GROUP_COMMIT {
             work.excluded = work.excluded.with(Route::Group);
         }
+        let mut confirmation =
+            Confirmation::begin(&self.handle, || self.is_unconfirmed_query(text));
         let parts = loop {
             if let Some(claim) = self.claim.clone() {
                 // The request may have waited for a session of a later term.
@@ -71,12 +73,14 @@ impl ClientDatabase {
                 })?,
                 Route::Shape | Route::Batch | Route::Worker => {
                     let (text, params) = (text.clone(), Arc::clone(params));
-                    Box::pin(self.stream(text, params, work.begin(route), route, client)).await?
+                    let grants = work.begin(route);
+                    Box::pin(self.stream(text, params, grants, route, &mut confirmation, client))
+                        .await?
                 }
             };
             let ended = match ran {
                 Ok(ended) if let Some(slice) = ended.next_slice => {
-                    Box::pin(self.release(ended)).await?;
+                    Box::pin(self.release(ended, &mut confirmation)).await?;
                     work.leave(Route::Inline, Some(slice));
                     continue;
                 }
@@ -90,7 +94,10 @@ impl ClientDatabase {
             break match ended.result {
                 // An acknowledgement shows no data and is provisional until the transaction ends, so it need not wait.
                 Ok(parts) if self.in_transaction() && !parts.iter().any(F::shows) => parts,
-                result => self.release(Ended { result, ..ended }).await?,
+                result => {
+                    self.release(Ended { result, ..ended }, &mut confirmation)
+                        .await?
+                }
             };
         };
         for part in parts {
@@ -99,6 +106,20 @@ impl ClientDatabase {
             taken?;
         }
         Ok(())
+    }
+
+    /// Predicts that a statement's outcome will need a confirmation. A mistake only costs time.
+    fn is_unconfirmed_query(&self, text: &Text) -> bool {
+        let SessionState::Open(session) = &self.state else {
+            return false;
+        };
+        let is_query = || match session.statements.get(text) {
+            Some(it) => !it.statement.needs_write_lock() && !it.statement.is_transaction_control(),
+            None => self.begins_with(text, &["select", "values", "with"]),
+        };
+        session.confirms_reads()
+            && (session.needs_confirmation() || !session.sql.in_transaction())
+            && is_query()
     }
 
     /// Runs a write in a group commit. Returns `None` if that declines it.
@@ -145,6 +166,7 @@ impl ClientDatabase {
         params: Arc<Params>,
         grants: Grants,
         route: Route,
+        confirmation: &mut Confirmation,
         client: &mut impl Client<F>,
     ) -> Result<RunResult<Vec<F::Part>>, Failure> {
         let workers = self.handle.workers;
@@ -169,7 +191,7 @@ impl ClientDatabase {
             if let Ok(release) = observes.await {
                 let committed = attachments::wait_for_commits(links).await;
                 committed.map_err(|_| Failure::not_leader())?;
-                wait_for_commit(&handle, &database, release).await?;
+                wait_and_confirm(&database, release, confirmation.wait(&handle)).await?;
                 released = Some(Instant::now());
             }
             snapshots::forward_parts::<F>(&mut ready, &held, client).await?;
@@ -187,7 +209,11 @@ impl ClientDatabase {
     }
 
     /// Waits until the outcome may be sent to the client, and returns it.
-    pub(super) async fn release<T>(&mut self, ended: Ended<T>) -> Result<T, Failure> {
+    async fn release<T>(
+        &mut self,
+        ended: Ended<T>,
+        confirmation: &mut Confirmation,
+    ) -> Result<T, Failure> {
         if let Err(error) = &ended.result
             && error.is_closed()
         {
@@ -202,8 +228,13 @@ impl ClientDatabase {
             return Err(Failure::engine_failed());
         };
         let database = &*session.database;
-        if !release.is_met(&self.handle, database) {
-            Box::pin(wait_for_commit(&self.handle, database, release)).await?;
+        if !release.is_met(confirmation, database) {
+            Box::pin(wait_and_confirm(
+                database,
+                release,
+                confirmation.wait(&self.handle),
+            ))
+            .await?;
         }
         self.session()?.released(release);
         Ok(ended.result?)

@@ -76,6 +76,11 @@ impl ClientSession {
             release.confirm && self.sql.has_write_lock() && self.sql.in_transaction();
     }
 
+    /// Whether the session's reads are linearizable by a confirmation of this node's leadership.
+    pub(crate) fn confirms_reads(&self) -> bool {
+        self.linearizable && self.attached.is_none()
+    }
+
     /// Whether the result of the running statement needs a leadership confirmation.
     pub(crate) fn needs_confirmation(&self) -> bool {
         !self.transaction.is_confirmed
@@ -85,7 +90,7 @@ impl ClientSession {
     /// if nothing else proves that this node is the leader.
     pub(crate) fn observed(&self, confirm: bool) -> impl Fn() -> CommitWait + use<> {
         let is_committed = self.attached.is_some();
-        let confirm = confirm && self.linearizable && !is_committed;
+        let confirm = confirm && self.confirms_reads();
         let database = Arc::clone(&self.database);
         move || CommitWait {
             number: if is_committed {

@@ -1,14 +1,18 @@
 //! Process faults: crashes, restarts, suspension and SQL engine failures.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::{pause, record_fault, victim};
+use super::network::isolate;
+use super::{pause, random_duration, record_fault, victim};
 use crate::plan::Fault;
 use crate::trace::Source;
 use crate::world::{DATABASE, World};
+
+const MAX_RETRANSMISSION_MS: u64 = 500;
 
 pub(super) async fn restart_later(world: &Rc<World>, rng: &mut Rng, id: u64) {
     pause(world, rng).await;
@@ -101,7 +105,7 @@ pub(super) fn fail_engine(world: &World) {
     }
 }
 
-pub(super) async fn suspend(world: &World, rng: &mut Rng) {
+pub(super) async fn suspend(world: &World, rng: &mut Rng, fault: Fault) {
     // Pick the leader at least half of the time.
     let leader = world.leader().map(|leader| leader.id());
     let chosen = if rng.bool() {
@@ -113,11 +117,26 @@ pub(super) async fn suspend(world: &World, rng: &mut Rng) {
         return;
     };
     let suspension = world.suspension(id);
-    record_fault(world, Fault::Suspension, Source::Node(id), "is suspended");
+    let clock = world.with(id, |machine| Arc::clone(&machine.clock));
+    let stopped = clock.filter(|_| fault == Fault::StoppedClock);
+    let what = stopped
+        .as_ref()
+        .map_or("is suspended", |_| "is paused, and its clock stops");
+    record_fault(world, fault, Source::Node(id), what);
     suspension.begin();
-    pause(world, rng).await;
-    suspension.end();
-    world.record(Source::Node(id), "resumes");
+    let time = random_duration(world, rng);
+    let resumption = async {
+        tokio::time::sleep(time).await;
+        suspension.end();
+        world.record(Source::Node(id), "resumes");
+    };
+    let Some(clock) = stopped else {
+        return resumption.await;
+    };
+    clock.stop_for(time);
+    // A paused machine receives no packets, and its peers retransmit them only after a while.
+    let silence = time + Duration::from_millis(rng.u64(..MAX_RETRANSMISSION_MS));
+    tokio::join!(resumption, isolate(world, id, silence));
 }
 
 /// Shuts a node down gracefully. Returns whether the shutdown was clean.

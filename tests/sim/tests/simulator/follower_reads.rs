@@ -5,7 +5,7 @@ use std::time::Duration;
 use ferrolite_node::simulation::{Refused, SimSession};
 use ferrolite_wire::{ErrorCode, Value};
 use tokio::task::spawn_local;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::cluster::{Cluster, TIMEOUT, simulate};
 
@@ -201,25 +201,6 @@ fn a_missing_database_respects_the_bound() {
         let missing = node.open_within("unknown", bound).await;
         assert_refused(missing, ErrorCode::BUSY, "use another node");
     });
-}
-
-/// A leader whose clock stands still does not notice that it was replaced. Only a lease lets it return the old data.
-#[test]
-fn a_stopped_clock_gives_no_old_data_by_default() {
-    for has_lease in [false, true] {
-        simulate(async move {
-            let cluster = Cluster::with(move |options| options.read_lease |= has_lease).await;
-            let old = cluster.machine(LEADER);
-            let mut reader = old.node.open("main").await.unwrap();
-            assert_eq!(number(&mut reader, COUNT).await, Ok(0));
-            old.stop_clock();
-            cluster.isolated.set(Some(LEADER));
-            cluster.leader_other_than(LEADER).await;
-            cluster.write(INSERT).await;
-            let read = timeout(TIMEOUT, number(&mut reader, COUNT)).await;
-            assert_eq!(read.ok().and_then(Result::ok), has_lease.then_some(0));
-        });
-    }
 }
 
 /// A failover only delays reads, on the node that is elected and on the other. They see the old leader's last write.

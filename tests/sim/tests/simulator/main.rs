@@ -8,6 +8,7 @@ mod divergence;
 mod follower_reads;
 mod leases;
 mod outcomes;
+mod quorum_reads;
 mod repair_sources;
 mod schema_changes;
 mod slow_links;
@@ -328,6 +329,26 @@ fn unconfirmed_follower_reads_are_detected() {
     let failure = simulate(true).failure.expect("a violation");
     println!("{failure}");
     assert!(failure.starts_with("register: "), "{failure}");
+}
+
+/// A paused leader returns old data under a lease, and only then.
+#[test]
+fn stopped_clocks_break_only_leases() {
+    let plan = |seed, lease| Plan {
+        faults: [Fault::StoppedClock].into(),
+        pause: Duration::from_millis(1500),
+        latency_ms: (1, 2),
+        lease,
+        ..with_follower_reads(seed)
+    };
+    let violation = |seed| Some((seed, run(&plan(seed, true), RunOptions::default()).failure?));
+    let (last, failure) = (1..=100).find_map(violation).expect("a violation");
+    assert!(
+        failure.starts_with("register: not linearizable"),
+        "{failure}"
+    );
+    let failures = run_all(&(1..=last).map(|seed| plan(seed, false)).collect::<Vec<_>>());
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// The checkers accept histories in which concurrent transactions meet each other, ordinary writers and failing leaders.
