@@ -19,9 +19,10 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use ferrolite_wire::Response;
+use ferrolite_wire::{Response, Secret};
 use tokio::time::Instant;
 
+use crate::access::Login;
 use crate::config::{Builder, Config};
 use crate::contract::{Contract, Verdict, is_failover};
 use crate::discovery::{Backoff, Servers};
@@ -81,6 +82,17 @@ impl Client {
     #[must_use]
     pub fn with_database(&self, name: &str) -> Self {
         self.with_config(name, self.pool.config.clone())
+    }
+
+    /// Returns a client for the same database that logs in with this token. It keeps the TLS settings, also those of a client string.
+    #[must_use]
+    pub fn with_token(&self, token: &str) -> Self {
+        let login = Some(Login {
+            name: String::new(),
+            secret: Secret(token.to_owned()),
+        });
+        let config = self.pool.config.clone();
+        self.with_config(self.database(), Config { login, ..config })
     }
 
     /// Returns a client for the same database whose connections run no [setup](Builder::connection_setup).

@@ -273,7 +273,7 @@ impl Rebuilt {
     }
 
     /// Adds a token of an administrator to the restored users, before their [file](Self::file) is requested. A client imports the
-    /// users, continues with the token, and finally revokes it by its label. Returns `None` if there is no administrator.
+    /// users, continues [with the token](ferrolite_client::Client::with_token), and finally revokes it by its label. Returns `None` if there is no administrator.
     ///
     /// # Errors
     /// Returns an error if the users cannot be read or written.

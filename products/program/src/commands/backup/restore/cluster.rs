@@ -38,9 +38,7 @@ pub(super) async fn import(
         };
         ferrolite_cli::import_as(&format!("{} restored", found.name), import).await?;
         if let Some(token) = token.as_ref().filter(|_| found.name == USERS) {
-            let builder = args.servers.access.builder()?.token(token.as_str());
-            let connected = builder.servers(&args.servers.addresses).connect().await;
-            client = connected.map_err(failed)?;
+            client = client.with_token(token.as_str());
         }
     }
     let (users, revoke) = (
