@@ -11,14 +11,13 @@
 //!   data directories.
 //! - [`force_members`]: the same, with additional non-voting members that have no data yet.
 //!
-//! A forced configuration keeps the cluster version, and the records of the cluster and the survivor, unless it has its own.
+//! A forced configuration keeps the cluster version, and the records of the cluster and of its members, unless it has its own.
 
 use alloc::vec::Vec;
 
 use crate::configuration::{Configuration, Member, Role};
 use crate::entry::{ClusterId, Entry, EntryKind, HardState, Index, Position, Term, TermRun};
 use crate::error::Error;
-use crate::records::Records;
 
 /// The persistent state of a node, which the driver reads from storage at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -297,7 +296,6 @@ pub fn force_members(
     let members = match last {
         Some((_, last)) => {
             let mut records = last.records().clone();
-            records.retain(|owner, _| owner == Records::CLUSTER || members.is_voter(owner));
             for (owner, name, value) in members.records().iter() {
                 records.set(owner, name, Some(value.into()));
             }

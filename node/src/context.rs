@@ -34,6 +34,9 @@ pub(crate) struct Context {
     pub(crate) shutdown: Shutdown,
     pub(crate) relay: Option<Relay>,
     pub(crate) certificates: Option<Arc<Certificates>>,
+    pub(crate) keeper: Arc<crate::peers::keeper::Keeper>,
+    /// Whether the node refuses new members, because it would bootstrap another cluster after losing its directory.
+    pub(crate) must_not_grow: bool,
     /// The keys of an encrypted node, and its data directory without the layer.
     pub(crate) encryption: Option<(Encryption, Arc<dyn Backend>)>,
     pub(crate) users: Arc<Users>,

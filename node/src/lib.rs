@@ -31,7 +31,7 @@
 //! | `journal` | the row changes of databases that have change data capture enabled |
 //! | `storage` | the data directory: log writer, database files, snapshots, repair, inspection |
 //! | `settings` | the options that belong to the cluster, and which value applies on which member |
-//! | `certificates` | this node's TLS certificates |
+//! | `certificates` | TLS: the node's key or certificates, and whom it trusts |
 //! | `metrics` | counters, histograms and recent warnings |
 //! | `environment` | disk, clock, random numbers and threads, which the simulator replaces |
 //! | `scheduling` | threads, concurrency limits and memory waits for long-running statements |
@@ -68,7 +68,7 @@
 //!
 //! | Feature | Provides | Without it |
 //! |---|---|---|
-//! | `tls` | certificates | TLS handshakes are refused |
+//! | `tls` | cluster secrets and certificates | TLS handshakes are refused |
 //! | `http` | the HTTP APIs, health checks, metrics and the status page | HTTP requests get status 501 |
 //! | `users` | passwords and tokens | permissions are still enforced, but logins are refused if the cluster has users |
 //! | `backup` | continuous backup and restore | as the leader, this node uploads nothing, and transfers leadership to a voter that has a backup |
@@ -173,6 +173,8 @@ pub use ferrolite_socket::address::check as check_address;
 pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};
 pub use metrics::log_queue::LogQueue;
 pub use metrics::warnings::WarningRecorder;
+#[cfg(feature = "tls")]
+pub use node::protection::new_secret;
 pub use node::start::check_engine;
 pub use node::{Listener, Node, NodeBuilder};
 pub use options::Options;
@@ -195,6 +197,11 @@ mod rust_page {}
 #[cfg(all(doctest, feature = "tls", feature = "users"))]
 #[doc = include_str!("../../docs/security.md")]
 mod security_page {}
+
+/// Compiles the examples of `docs/certificates.md` as doctests.
+#[cfg(all(doctest, feature = "tls"))]
+#[doc = include_str!("../../docs/certificates.md")]
+mod certificates_page {}
 
 /// Compiles the examples of `docs/embedding.md` as doctests.
 #[cfg(all(doctest, feature = "default"))]

@@ -118,7 +118,8 @@ impl Builder {
         self
     }
 
-    /// Logs in with a token, which identifies its user.
+    /// Logs in with a token, which identifies its user. A client string is a token that also enables TLS and identifies the cluster. The
+    /// cluster secret serves as one until there are users.
     pub fn token(self, token: impl Into<String>) -> Self {
         self.user("", token)
     }
@@ -222,9 +223,10 @@ impl Builder {
     }
 
     fn config(&self) -> Result<Config> {
+        let (credentials, login) = self.access.resolve()?;
         Ok(Config {
-            credentials: self.access.encryption.credentials()?,
-            login: self.access.login.clone(),
+            credentials,
+            login,
             ..self.config.clone()
         })
     }

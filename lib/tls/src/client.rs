@@ -10,6 +10,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, version};
 
 use crate::files::{configure_client, parse_trust_store, read};
+use crate::managed::string_config;
 use crate::revocation::RevocationList;
 use crate::source::memory_labels;
 use crate::{CertificateSource, Credentials, Error, Files, provider};
@@ -27,6 +28,8 @@ pub struct ClientCredentials {
 #[derive(Debug)]
 enum Source {
     WithCertificate(Credentials),
+    /// Those of a node, which reloads them itself.
+    OfNode(Arc<Credentials>),
     /// The client has no certificate and authenticates by other means.
     WithoutCertificate {
         trusted: PathBuf,
@@ -69,7 +72,7 @@ impl ClientCredentials {
     /// Returns [`Error::Content`] if the text holds no valid certificates.
     pub fn trusting_pem(trusted: &[u8]) -> Result<Self, Error> {
         let config = anonymous(&memory_labels().trusted, trusted)?;
-        Ok(Self::new(Source::FixedAuthorities(config)))
+        Ok(Self::fixed(config))
     }
 
     /// Loads the trust store of a client that has no certificate.
@@ -101,7 +104,28 @@ impl ClientCredentials {
             .with_protocol_versions(&[&version::TLS13])?
             .with_root_certificates(store)
             .with_no_client_auth();
-        Ok(Self::new(Source::FixedAuthorities(Arc::new(config))))
+        Ok(Self::fixed(Arc::new(config)))
+    }
+
+    /// Creates the credentials that a client string or a cluster secret gives. With a secret, the client shows that it has it only if it
+    /// `identifies` itself.
+    ///
+    /// # Errors
+    /// Returns [`Error::Text`] if the string is neither.
+    pub fn of_string(text: &str, identifies: bool) -> Result<Self, Error> {
+        string_config(text, identifies).map(Self::fixed)
+    }
+
+    /// Uses the credentials of a node, with what its cluster has [recorded](Credentials::set_known).
+    #[must_use]
+    pub fn of_node(credentials: Arc<Credentials>) -> Self {
+        Self::new(Source::OfNode(credentials))
+    }
+
+    /// Uses a configuration that is never reloaded.
+    #[must_use]
+    pub fn fixed(config: Arc<ClientConfig>) -> Self {
+        Self::new(Source::FixedAuthorities(config))
     }
 
     fn new(source: Source) -> Self {
@@ -125,6 +149,7 @@ impl ClientCredentials {
         drop(last_reload);
         let config = match &self.source {
             Source::WithCertificate(credentials) => credentials.client(),
+            Source::OfNode(credentials) => credentials.client(),
             Source::WithoutCertificate { current, .. } => Arc::clone(&current.lock().1),
             Source::FixedAuthorities(config) => Arc::clone(config),
         };
@@ -138,7 +163,7 @@ impl ClientCredentials {
     pub fn refresh(&self) -> Result<bool, Error> {
         match &self.source {
             Source::WithCertificate(credentials) => credentials.refresh(),
-            Source::FixedAuthorities(_) => Ok(false),
+            Source::FixedAuthorities(_) | Source::OfNode(_) => Ok(false),
             Source::WithoutCertificate { trusted, current } => {
                 let text = read(trusted)?;
                 let has_changed = current.lock().0 != text;
@@ -155,7 +180,7 @@ impl ClientCredentials {
 fn anonymous(trusted: &Path, text: &[u8]) -> Result<Arc<ClientConfig>, Error> {
     configure_client(
         None,
-        parse_trust_store(trusted, text, RevocationList::default())?,
+        parse_trust_store(trusted, text, RevocationList::default(), None)?,
     )
 }
 

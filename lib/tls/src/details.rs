@@ -3,8 +3,10 @@
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
+use rustls::client::verify_server_name;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::server::ParsedCertificate;
 use x509_cert::Certificate;
 use x509_cert::certificate::Version;
 use x509_cert::der::Decode;
@@ -12,7 +14,8 @@ use x509_cert::der::oid::db::rfc5280::{ANY_EXTENDED_KEY_USAGE, ID_KP_SERVER_AUTH
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, SubjectAltName};
 
-use crate::Error;
+use crate::issue::{AUTHORITY_NAME, common_name};
+use crate::{Error, server_name};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -83,6 +86,14 @@ impl Details {
         }
     }
 
+    /// Whether a certificate was issued by an [`Authority`](crate::Authority), according to the issuer's name.
+    #[must_use]
+    pub fn is_from_authority(certificate: &CertificateDer<'_>) -> bool {
+        let issuer =
+            Certificate::from_der(certificate).map(|it| it.tbs_certificate().issuer().clone());
+        issuer.is_ok_and(|issuer| common_name(AUTHORITY_NAME).is_ok_and(|ours| ours == issuer))
+    }
+
     pub(crate) fn is_valid(&self, now: SystemTime) -> bool {
         (self.from..=self.until).contains(&now)
     }
@@ -104,6 +115,15 @@ pub fn alternative_names(certificate: &CertificateDer<'_>) -> Result<Vec<String>
         _ => None,
     });
     Ok(names.collect())
+}
+
+/// Whether a certificate has a name that matches the host of `HOST:PORT`.
+#[must_use]
+pub fn covers(certificate: &CertificateDer<'_>, address: &str) -> bool {
+    let names = ParsedCertificate::try_from(certificate)
+        .ok()
+        .zip(server_name(address).ok());
+    names.is_some_and(|(certificate, name)| verify_server_name(&certificate, &name).is_ok())
 }
 
 fn general_names(certificate: &Certificate) -> Result<Vec<GeneralName>, Error> {

@@ -47,6 +47,9 @@ pub enum Error {
     /// A certificate cannot be issued.
     #[error("cannot create a certificate: {0}")]
     Making(String),
+    /// A string is not what was expected. The message does not repeat it, because it may be secret.
+    #[error("expected {0}")]
+    Text(&'static str),
     /// An error from rustls.
     #[error(transparent)]
     Tls(#[from] rustls::Error),
@@ -68,6 +71,9 @@ pub fn explain(error: &io::Error) -> Option<String> {
                 "its certificate has expired"
             }
             CertificateError::Revoked => "its certificate is revoked",
+            CertificateError::ApplicationVerificationFailure => {
+                "it is not a member of this cluster, or the secret, invitation or client string is wrong or no longer valid"
+            }
             // The authorities of different clusters may have the same name, so an unknown issuer can appear as a bad
             // signature.
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {

@@ -1,5 +1,6 @@
 //! Certificate files: loading, validation and reloading.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -9,16 +10,17 @@ use rustls::Error::NoCertificatesPresented;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::ResolvesServerCert;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ClientConnection, InconsistentKeys, ServerConfig, version};
-use sha2::{Digest, Sha256};
 
+use crate::managed::Fingerprint;
 use crate::pem::normalize_pem;
 use crate::provider::has_aes;
 use crate::revocation::RevocationList;
 use crate::trust::{ClientVerifier, ServerVerifier, TrustStore};
-use crate::{CertificateSource, Details, Error, provider, server_name};
+use crate::{CertificateSource, Details, Error, Known, provider, server_name};
 
 /// The paths of the PEM files of a node or a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,16 +44,24 @@ pub struct Credentials {
     current: RwLock<Arc<Snapshot>>,
 }
 
-#[derive(Debug)]
 pub(crate) struct Snapshot {
-    /// A hash of all file contents, used to detect changes.
-    hash: [u8; 32],
+    contents: FileContents,
+    known: Option<Arc<Known>>,
+    /// Those of the file.
+    revocations: BTreeSet<String>,
+    trusted: TrustStore,
     details: Details,
     own: Vec<CertificateDer<'static>>,
     clients: Arc<ClientVerifier>,
     servers: Arc<ServerVerifier>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
+}
+
+impl std::fmt::Debug for Snapshot {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.details.fmt(f)
+    }
 }
 
 impl Credentials {
@@ -79,8 +89,20 @@ impl Credentials {
     /// # Errors
     /// Returns the errors of [`read_with_revocations`](Self::read_with_revocations).
     pub fn load(source: CertificateSource, revoked: Option<PathBuf>) -> Result<Self, Error> {
+        Self::load_at(source, revoked, SystemTime::now())
+    }
+
+    /// Like [`load`](Self::load), with the time at which the certificate must not have expired.
+    ///
+    /// # Errors
+    /// Returns the errors of [`load`](Self::load).
+    pub fn load_at(
+        source: CertificateSource,
+        revoked: Option<PathBuf>,
+        now: SystemTime,
+    ) -> Result<Self, Error> {
         let contents = FileContents::read(&source, revoked.as_deref())?;
-        let current = contents.load(&source.labels(), SystemTime::now())?;
+        let current = contents.load(&source.labels(), now, None)?;
         Ok(Self {
             source,
             revoked,
@@ -167,12 +189,54 @@ impl Credentials {
     /// certificate and key do no harm.
     pub fn refresh(&self) -> Result<bool, Error> {
         let contents = FileContents::read(&self.source, self.revoked.as_deref())?;
-        if contents.hash() == self.current().hash {
+        let mut current = self.current.write();
+        if contents == current.contents {
             return Ok(false);
         }
-        let new = Arc::new(contents.load(&self.source.labels(), SystemTime::now())?);
-        *self.current.write() = new;
+        // A certificate that has expired in use must not block a new revocation.
+        let is_renewed = contents.certificate != current.contents.certificate;
+        let now = if is_renewed {
+            SystemTime::now()
+        } else {
+            SystemTime::UNIX_EPOCH
+        };
+        *current = Arc::new(contents.load(&self.source.labels(), now, current.known.clone())?);
         Ok(true)
+    }
+
+    /// Applies what the node's cluster has recorded, and returns whether that has changed.
+    ///
+    /// # Errors
+    /// Returns [`Error::Tls`] if rustls rejects the configuration.
+    pub fn set_known(&self, known: Known) -> Result<bool, Error> {
+        let mut current = self.current.write();
+        if current.known.as_deref() == Some(&known) {
+            return Ok(false);
+        }
+        *current = Arc::new(current.contents.load(
+            &self.source.labels(),
+            SystemTime::UNIX_EPOCH,
+            Some(Arc::new(known)),
+        )?);
+        Ok(true)
+    }
+
+    /// Returns a short hash for each entry of the revocation file.
+    #[must_use]
+    pub fn revocations(&self) -> BTreeSet<String> {
+        self.current().revocations.clone()
+    }
+
+    /// Returns the fingerprint of the local key.
+    #[must_use]
+    pub fn fingerprint(&self) -> Option<Fingerprint> {
+        Fingerprint::of(self.current().own.first()?)
+    }
+
+    /// Returns whether the trust store has this very certificate.
+    #[must_use]
+    pub fn lists(&self, certificate: &CertificateDer<'_>) -> bool {
+        self.current().trusted.lists(certificate)
     }
 
     fn current(&self) -> Arc<Snapshot> {
@@ -181,7 +245,7 @@ impl Credentials {
 }
 
 /// The raw contents of the files.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct FileContents {
     certificate: Vec<u8>,
     key: Vec<u8>,
@@ -216,19 +280,12 @@ impl FileContents {
         })
     }
 
-    fn hash(&self) -> [u8; 32] {
-        let contents = [&self.certificate, &self.key, &self.trusted];
-        let mut all = Sha256::new();
-        for text in contents
-            .into_iter()
-            .chain(self.revoked.iter().map(|(_, text)| text))
-        {
-            all.update(Sha256::digest(text));
-        }
-        all.finalize().into()
-    }
-
-    pub(crate) fn load(&self, files: &Files, now: SystemTime) -> Result<Snapshot, Error> {
+    pub(crate) fn load(
+        &self,
+        files: &Files,
+        now: SystemTime,
+        known: Option<Arc<Known>>,
+    ) -> Result<Snapshot, Error> {
         let chain = certificates(&files.certificate, &self.certificate)?;
         let content = |why: String| Error::content(&files.certificate, why);
         let own = chain.first().map(Details::of).transpose();
@@ -244,13 +301,20 @@ impl FileContents {
             }
             None => RevocationList::default(),
         };
-        let trusted = parse_trust_store(&files.trusted, &self.trusted, revoked)?;
+        let revocations = revoked.0.clone();
+        let trusted = parse_trust_store(&files.trusted, &self.trusted, revoked, known.clone())?;
         let clients = Arc::new(ClientVerifier::new(trusted.clone())?);
         Ok(Snapshot {
-            hash: self.hash(),
+            contents: self.clone(),
+            known,
+            revocations,
+            trusted: trusted.clone(),
             details,
             own: own.cert.clone(),
-            server: configure_server(&own, Arc::clone(&clients))?,
+            server: configure_server(
+                Arc::new(SingleCertAndKey::from(Arc::clone(&own))),
+                Arc::<ClientVerifier>::clone(&clients),
+            )?,
             clients,
             client: configure_client(Some(&own), trusted.clone())?,
             servers: Arc::new(ServerVerifier::new(trusted)?),
@@ -258,14 +322,14 @@ impl FileContents {
     }
 }
 
-fn configure_server(
-    own: &Arc<CertifiedKey>,
-    clients: Arc<ClientVerifier>,
+pub(crate) fn configure_server(
+    own: Arc<dyn ResolvesServerCert>,
+    clients: Arc<dyn ClientCertVerifier>,
 ) -> Result<Arc<ServerConfig>, Error> {
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])?
         .with_client_cert_verifier(clients)
-        .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(own))));
+        .with_cert_resolver(own);
     // Without hardware AES, use the server's cipher order: the client cannot know that AES is slow here.
     config.ignore_client_order = !has_aes();
     Ok(Arc::new(config))
@@ -311,8 +375,10 @@ pub(crate) fn parse_trust_store(
     path: &Path,
     text: &[u8],
     revoked: RevocationList,
+    known: Option<Arc<Known>>,
 ) -> Result<TrustStore, Error> {
-    TrustStore::new(certificates(path, text)?, revoked).map_err(|error| Error::content(path, error))
+    TrustStore::new(certificates(path, text)?, revoked, known)
+        .map_err(|error| Error::content(path, error))
 }
 
 fn certified(
@@ -365,8 +431,8 @@ mod tests {
             key: PathBuf::from("node-key.pem"),
             trusted: PathBuf::from("node.pem"),
         };
-        contents.load(&files, SystemTime::now()).unwrap();
-        let late = contents.load(&files, SystemTime::now() + 2 * day);
+        contents.load(&files, SystemTime::now(), None).unwrap();
+        let late = contents.load(&files, SystemTime::now() + 2 * day, None);
         let message = late.unwrap_err().to_string();
         assert_eq!(message, "node.pem: the certificate has expired");
     }

@@ -4,11 +4,12 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
-use p256::ecdsa::{DerSignature, SigningKey};
+use p256::ecdsa::{DerSignature, SigningKey, VerifyingKey};
 use p256::elliptic_curve::Generate;
 use p256::elliptic_curve::zeroize::Zeroizing;
 use p256::pkcs8::{DecodePrivateKey, EncodePrivateKey, LineEnding};
 use rustls::pki_types::DnsName;
+use sha2::{Digest, Sha256};
 use x509_cert::Certificate;
 use x509_cert::builder::profile::BuilderProfile;
 use x509_cert::builder::{self, Builder, CertificateBuilder};
@@ -32,6 +33,9 @@ use crate::Error;
 /// How far the start of the validity period is backdated, to tolerate clocks that run late.
 const BACKDATE: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// The common name of every [`Authority`].
+pub(crate) const AUTHORITY_NAME: &str = "Ferrolite cluster authority";
+
 /// A certificate and its private key, both in PEM format. Keys use ECDSA on P-256, which every TLS library supports.
 #[derive(Clone)]
 pub struct Issued {
@@ -39,6 +43,15 @@ pub struct Issued {
     pub certificate: String,
     /// The private key in PKCS#8 format. It must be kept secret.
     pub key: Zeroizing<String>,
+}
+
+impl Issued {
+    pub(crate) fn new(certificate: &Certificate, key: &SigningKey) -> Result<Self, Error> {
+        Ok(Self {
+            certificate: certificate.to_pem(LineEnding::LF)?,
+            key: key.to_pkcs8_pem(LineEnding::LF).map_err(failed)?,
+        })
+    }
 }
 
 /// The intended use of a certificate.
@@ -62,17 +75,8 @@ impl Authority {
     /// # Errors
     /// Returns [`Error::Making`] if the system's random number generator fails.
     pub fn new(lifetime: Duration) -> Result<(Self, Issued), Error> {
-        let name = common_name("Ferrolite cluster authority")?;
-        let key = new_key()?;
-        let usage = KeyUsage(KeyUsages::KeyCertSign | KeyUsages::CRLSign);
-        let constraints = BasicConstraints {
-            ca: true,
-            path_len_constraint: Some(0),
-        };
-        let template = Template::new(&name, &name)
-            .with(&constraints)?
-            .with(&usage)?;
-        let issued = template.sign(&key, &key, lifetime)?;
+        let (name, key) = (common_name(AUTHORITY_NAME)?, new_key()?);
+        let issued = authority_template(&name)?.sign(&key, &key, lifetime)?;
         Ok((Self { name, key }, issued))
     }
 
@@ -135,7 +139,21 @@ pub fn shared(names: &[String], lifetime: Duration) -> Result<Issued, Error> {
     leaf_template(names, &name, Purpose::Node)?.sign(&key, &key, lifetime)
 }
 
-fn leaf_template(names: &[String], issuer: &Name, purpose: Purpose) -> Result<Template, Error> {
+pub(crate) fn authority_template(name: &Name) -> Result<Template, Error> {
+    let constraints = BasicConstraints {
+        ca: true,
+        path_len_constraint: Some(0),
+    };
+    Template::new(name, name)
+        .with(&constraints)?
+        .with(&KeyUsage(KeyUsages::KeyCertSign | KeyUsages::CRLSign))
+}
+
+pub(crate) fn leaf_template(
+    names: &[String],
+    issuer: &Name,
+    purpose: Purpose,
+) -> Result<Template, Error> {
     let first = names.first().map_or("", String::as_str);
     let alternatives: Result<Vec<GeneralName>, Error> =
         names.iter().map(|name| general_name(name)).collect();
@@ -154,14 +172,14 @@ fn leaf_template(names: &[String], issuer: &Name, purpose: Purpose) -> Result<Te
 }
 
 /// An unsigned certificate.
-struct Template {
+pub(crate) struct Template {
     subject: Name,
     issuer: Name,
     extensions: Vec<Extension>,
 }
 
 impl Template {
-    fn new(subject: &Name, issuer: &Name) -> Self {
+    pub(crate) fn new(subject: &Name, issuer: &Name) -> Self {
         Self {
             subject: subject.clone(),
             issuer: issuer.clone(),
@@ -184,22 +202,37 @@ impl Template {
         signer: &SigningKey,
         lifetime: Duration,
     ) -> Result<Issued, Error> {
+        let until = SystemTime::now() + lifetime;
+        Issued::new(
+            &self.sign_for(key.verifying_key(), signer, Some(until))?,
+            key,
+        )
+    }
+
+    /// Without `until`, the certificate is valid at every date, and depends only on the template and the keys.
+    pub(crate) fn sign_for(
+        self,
+        key: &VerifyingKey,
+        signer: &SigningKey,
+        until: Option<SystemTime>,
+    ) -> Result<Certificate, Error> {
         let mut serial = [0; 16];
-        getrandom::fill(&mut serial).map_err(failed)?;
-        let now = SystemTime::now();
-        let validity = Validity::new(
-            Time::try_from(now - BACKDATE)?,
-            Time::try_from(now + lifetime)?,
-        );
-        let public = SubjectPublicKeyInfo::from_key(key.verifying_key()).map_err(failed)?;
-        let certificate =
-            CertificateBuilder::new(self, SerialNumber::new(&serial)?, validity, public)
-                .and_then(|builder| builder.build::<_, DerSignature>(signer))
-                .map_err(failed)?;
-        Ok(Issued {
-            certificate: certificate.to_pem(LineEnding::LF)?,
-            key: key.to_pkcs8_pem(LineEnding::LF).map_err(failed)?,
-        })
+        let validity = if let Some(until) = until {
+            getrandom::fill(&mut serial).map_err(failed)?;
+            let from = (SystemTime::now() - BACKDATE).max(SystemTime::UNIX_EPOCH);
+            Validity::new(Time::try_from(from)?, Time::try_from(until)?)
+        } else {
+            let hash = Sha256::digest(key.to_sec1_point(true));
+            serial
+                .iter_mut()
+                .zip(hash)
+                .for_each(|(to, from)| *to = from);
+            Validity::new(Time::try_from(SystemTime::UNIX_EPOCH)?, Time::INFINITY)
+        };
+        let public = SubjectPublicKeyInfo::from_key(key).map_err(failed)?;
+        CertificateBuilder::new(self, SerialNumber::new(&serial)?, validity, public)
+            .and_then(|builder| builder.build::<_, DerSignature>(signer))
+            .map_err(failed)
     }
 }
 
@@ -230,8 +263,12 @@ impl BuilderProfile for Template {
     }
 }
 
-fn new_key() -> Result<SigningKey, Error> {
+pub(crate) fn new_key() -> Result<SigningKey, Error> {
     SigningKey::try_generate_from_rng(&mut getrandom::SysRng).map_err(failed)
+}
+
+pub(crate) fn is_server_name(name: &str) -> bool {
+    general_name(name).is_ok()
 }
 
 fn general_name(name: &str) -> Result<GeneralName, Error> {
@@ -242,7 +279,7 @@ fn general_name(name: &str) -> Result<GeneralName, Error> {
     Ok(GeneralName::DnsName(Ia5String::new(name)?))
 }
 
-fn common_name(name: &str) -> Result<Name, Error> {
+pub(crate) fn common_name(name: &str) -> Result<Name, Error> {
     // Excludes the characters that separate the components of a distinguished name.
     let plain = |c: char| c.is_ascii_alphanumeric() || ".-_: ".contains(c);
     if name.is_empty() || !name.chars().all(plain) {
@@ -251,6 +288,6 @@ fn common_name(name: &str) -> Result<Name, Error> {
     Ok(Name::from_str(&format!("CN={name}"))?)
 }
 
-fn failed(error: impl std::fmt::Display) -> Error {
+pub(crate) fn failed(error: impl std::fmt::Display) -> Error {
     Error::Making(error.to_string())
 }

@@ -8,6 +8,7 @@
 //!   protocols.
 //! - [`explain`] describes why a handshake failed.
 //! - [`Authority`] issues certificates.
+//! - [`managed`] has the keys and configurations of clusters that need no certificate files.
 //! - [`provider`] is the rustls cryptography provider, built on the RustCrypto and dalek crates.
 
 mod client;
@@ -15,6 +16,8 @@ mod details;
 mod error;
 mod files;
 mod issue;
+mod known;
+pub mod managed;
 mod pem;
 mod provider;
 mod revocation;
@@ -23,10 +26,11 @@ mod source;
 mod trust;
 
 pub use client::{ClientCredentials, server_name};
-pub use details::{Details, alternative_names};
+pub use details::{Details, alternative_names, covers};
 pub use error::{Error, explain, speaks_tls};
 pub use files::{Credentials, Files};
 pub use issue::{Authority, Issued, Purpose, shared};
+pub use known::Known;
 pub use pem::normalize_pem;
 pub use provider::provider;
 pub use rustls;

@@ -5,20 +5,33 @@
 //! used, because it rejects the version 1 lists that `openssl ca` writes by default and does not cover certificates
 //! that are trusted directly.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::BTreeSet;
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::{PemObject, SectionKind};
+use sha2::{Digest, Sha256};
 use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::{Decode, Reader, SliceReader, Tag, Tagged};
 
-/// The contents of a revocation file.
+/// The contents of a revocation file, as [`digest`]s.
+///
+/// A listed certificate is known by its signed part, because a holder can turn an ECDSA signature into another valid one. An entry of
+/// a CRL is known by its issuer and serial number.
 #[derive(Debug, Default)]
-pub(crate) struct RevocationList {
-    /// The signed part of each listed certificate. The signature is left out: a holder can turn an ECDSA signature into another valid one.
-    certificates: HashSet<Vec<u8>>,
-    /// The serial numbers in the CRLs, by issuer.
-    serials: HashMap<Vec<u8>, HashSet<Vec<u8>>>,
+pub(crate) struct RevocationList(pub(crate) BTreeSet<String>);
+
+/// The first 12 bytes of a SHA-256 hash, in hexadecimal. A collision could only revoke too much.
+fn digest(parts: &[&[u8]]) -> String {
+    let hash = parts.iter().fold(Sha256::new(), |hash, part| {
+        hash.chain_update(Sha256::digest(part))
+    });
+    format!("{:.24}", hex::encode(hash.finalize()))
+}
+
+/// The digests under which a certificate can be revoked.
+pub(crate) fn digests(certificate: &CertificateDer<'_>) -> impl Iterator<Item = String> {
+    let identity = Identity::of(certificate).into_iter();
+    identity.flat_map(|it| [digest(&[it.signed]), digest(&[it.issuer, it.serial])])
 }
 
 impl RevocationList {
@@ -55,7 +68,7 @@ impl RevocationList {
     }
 
     fn add_certificate(&mut self, certificate: &Identity<'_>) {
-        self.certificates.insert(certificate.signed.to_vec());
+        self.0.insert(digest(&[certificate.signed]));
     }
 
     /// Adds a `CertificateList` (RFC 5280, 5.1), or returns `None` if `der` is something else.
@@ -68,21 +81,13 @@ impl RevocationList {
         }
         // The sequences are the signature algorithm, the issuer and, unless there are none, the entries.
         let mut sequences = with_tag(&fields, Tag::Sequence).skip(1);
-        let serials = self.serials.entry(sequences.next()?.to_vec()).or_default();
+        let issuer = sequences.next()?;
         for entry in elements(sequences.next().unwrap_or_default())? {
             let entry = elements(entry.value())?;
-            serials.insert(with_tag(&entry, Tag::Integer).next()?.to_vec());
+            self.0
+                .insert(digest(&[issuer, with_tag(&entry, Tag::Integer).next()?]));
         }
         Some(())
-    }
-
-    /// Whether the certificate is revoked.
-    pub(crate) fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
-        Identity::of(certificate).is_some_and(|certificate| {
-            let serials = self.serials.get(certificate.issuer);
-            self.certificates.contains(certificate.signed)
-                || serials.is_some_and(|serials| serials.contains(certificate.serial))
-        })
     }
 }
 

@@ -52,7 +52,7 @@ impl Pem {
         trusted: impl AsRef<[u8]>,
     ) -> Result<(), Error> {
         let contents = FileContents::new(certificate.as_ref(), key.as_ref(), trusted.as_ref());
-        contents.load(&memory_labels(), SystemTime::now())?;
+        contents.load(&memory_labels(), SystemTime::now(), None)?;
         *self.0.write() = contents;
         Ok(())
     }

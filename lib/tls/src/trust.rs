@@ -19,8 +19,8 @@ use rustls::{
     PeerIncompatible, RootCertStore, SignatureScheme,
 };
 
-use crate::revocation::RevocationList;
-use crate::{Details, Error, provider};
+use crate::revocation::{RevocationList, digests};
+use crate::{Details, Error, Known, provider};
 
 /// The trusted certificates and the revocation list.
 #[derive(Debug, Clone)]
@@ -28,18 +28,24 @@ pub(crate) struct TrustStore {
     pinned: Arc<[(CertificateDer<'static>, Details)]>,
     authorities: Arc<RootCertStore>,
     revoked: Arc<RevocationList>,
+    /// Only nodes have it.
+    known: Option<Arc<Known>>,
 }
 
 impl TrustStore {
     pub(crate) fn new(
         certificates: Vec<CertificateDer<'static>>,
-        revoked: RevocationList,
+        mut revoked: RevocationList,
+        known: Option<Arc<Known>>,
     ) -> Result<Self, Error> {
+        revoked
+            .0
+            .extend(known.iter().flat_map(|it| it.revoked.iter().cloned()));
         let mut authorities = RootCertStore::empty();
         let mut pinned = Vec::new();
         for certificate in certificates {
             let details = Details::of(&certificate)?;
-            if details.is_authority && !revoked.contains(&certificate) {
+            if details.is_authority && !digests(&certificate).any(|it| revoked.0.contains(&it)) {
                 authorities.add(certificate.clone())?;
             }
             pinned.push((certificate, details));
@@ -48,20 +54,29 @@ impl TrustStore {
             pinned: pinned.into(),
             authorities: Arc::new(authorities),
             revoked: Arc::new(revoked),
+            known,
         })
     }
 
-    /// Fails if a certificate or one of its intermediates is revoked.
+    /// Fails if a certificate or one of its intermediates is revoked. Returns the time at which they must be valid.
     fn check_revocation(
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-    ) -> Result<(), TlsError> {
-        let is_revoked = |certificate: &CertificateDer<'_>| self.revoked.contains(certificate);
-        if is_revoked(certificate) || intermediates.iter().any(is_revoked) {
+        now: UnixTime,
+    ) -> Result<UnixTime, TlsError> {
+        let mut digests = intermediates.iter().chain([certificate]).flat_map(digests);
+        if !self.revoked.0.is_empty() && digests.any(|it| self.revoked.0.contains(&it)) {
             return Err(CertificateError::Revoked.into());
         }
-        Ok(())
+        Ok(self
+            .known
+            .as_ref()
+            .map_or(now, |it| it.time_for(certificate, intermediates, now)))
+    }
+
+    pub(crate) fn lists(&self, certificate: &CertificateDer<'_>) -> bool {
+        self.pinned.iter().any(|(pinned, _)| pinned == certificate)
     }
 
     /// Returns whether this exact certificate is in the store. Fails if it is, but `now` is outside its validity
@@ -82,7 +97,7 @@ impl TrustStore {
     }
 }
 
-/// The handshake signature methods that both verifiers share.
+/// The handshake signature methods that all verifiers share.
 macro_rules! handshake_signature_methods {
     () => {
         fn verify_tls12_signature(
@@ -111,6 +126,8 @@ macro_rules! handshake_signature_methods {
         }
     };
 }
+
+pub(crate) use handshake_signature_methods;
 
 /// Verifies server certificates.
 #[derive(Debug)]
@@ -143,13 +160,27 @@ impl ServerCertVerifier for ServerVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, TlsError> {
-        self.trusted.check_revocation(certificate, intermediates)?;
+        let now = self
+            .trusted
+            .check_revocation(certificate, intermediates, now)?;
         if self.trusted.is_pinned(certificate, now)? {
             return Ok(ServerCertVerified::assertion());
         }
         let signed = self.signed.as_ref();
         let signed = signed.ok_or(CertificateError::UnknownIssuer)?;
-        signed.verify_server_cert(certificate, intermediates, name, ocsp, now)
+        let is_member = || {
+            self.trusted
+                .known
+                .as_ref()
+                .is_some_and(|it| it.is_member(certificate))
+        };
+        match signed.verify_server_cert(certificate, intermediates, name, ocsp, now) {
+            // The name is checked last.
+            Err(TlsError::InvalidCertificate(CertificateError::NotValidForNameContext {
+                ..
+            })) if is_member() => Ok(ServerCertVerified::assertion()),
+            verified => verified,
+        }
     }
 
     handshake_signature_methods!();
@@ -193,7 +224,9 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, TlsError> {
-        self.trusted.check_revocation(certificate, intermediates)?;
+        let now = self
+            .trusted
+            .check_revocation(certificate, intermediates, now)?;
         if self.trusted.is_pinned(certificate, now)? {
             return Ok(ClientCertVerified::assertion());
         }
@@ -221,7 +254,7 @@ mod tests {
         let issued = shared(&["localhost".to_owned()], day).unwrap();
         let certificate = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
         let trusted =
-            TrustStore::new(vec![certificate.clone()], RevocationList::default()).unwrap();
+            TrustStore::new(vec![certificate.clone()], RevocationList::default(), None).unwrap();
         let clients = ClientVerifier::new(trusted).unwrap();
         let at = |days: u64| {
             let now = UnixTime::now().as_secs() + days * day.as_secs();

@@ -33,7 +33,7 @@ pub enum Principal {
         /// The password hash at the time of the login.
         password: String,
     },
-    /// A client with a random token, identified by the token's hash.
+    /// A client with a random token, identified by the token's hash, or with a key of its own, identified by its fingerprint.
     Token([u8; 32]),
     /// A client with a signed token.
     Bearer(Bearer),

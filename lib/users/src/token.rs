@@ -26,6 +26,12 @@ impl Token {
         Ok(Self(URL_SAFE_NO_PAD.encode(bytes)))
     }
 
+    /// Puts the start of a client string before the token.
+    #[must_use]
+    pub fn with_prefix(self, prefix: &str) -> Self {
+        Self(format!("{prefix}{}", self.0))
+    }
+
     /// Returns the string that the client sends.
     #[must_use]
     pub fn as_str(&self) -> &str {
@@ -40,9 +46,13 @@ impl fmt::Debug for Token {
 }
 
 impl TokenHash {
-    /// Hashes a token that a client has sent.
+    /// Hashes a token that a client has sent. Of a client string, only the token counts.
     #[must_use]
     pub fn of(token: &str) -> Self {
+        let in_string = token
+            .strip_prefix("ferrolite-client-")
+            .and_then(|it| it.split_once('-'));
+        let token = in_string.map_or(token, |(_, token)| token);
         Self(Sha256::digest(token.as_bytes()).into())
     }
 

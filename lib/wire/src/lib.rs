@@ -60,7 +60,9 @@ pub use dump::DumpFraming;
 pub use error::WireError;
 pub use frame::{DEFAULT_MAX_BODY_BYTES, Header, Progress, Version, WORD_BYTES, take_message};
 pub use node::{NodeInfo, NodesFormat, Role};
-pub use request::{ChangesFrom, Request, Secret, decode_request, decoded_request_bytes};
+pub use request::{
+    ChangesFrom, Request, Secret, TrustAction, decode_request, decoded_request_bytes,
+};
 pub use response::{DatabaseFile, DatabaseInfo, Response, decode_nodes_v0, decode_response};
 pub use rows::{BATCH_BYTES, COUNTED_TEXT_FLAGS, RowsBatch, RowsEncoder, RowsPreamble};
 pub use value::{Value, ValueRef};

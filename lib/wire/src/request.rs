@@ -51,6 +51,7 @@ mod kind {
     pub(super) const RUN: u8 = 206;
     pub(super) const RESOLVE: u8 = 207;
     pub(super) const SUCCEED: u8 = 208;
+    pub(super) const TRUST: u8 = 210;
     pub(super) const SETTINGS: u8 = 209;
 }
 
@@ -332,6 +333,11 @@ pub enum Request {
         /// The ticket with which the request was sent.
         ticket: crate::outcome::Ticket,
     },
+    /// Reads or changes the cluster's trust. The result is the text of a STATUS. A Ferrolite extension.
+    Trust {
+        /// What to do.
+        action: TrustAction,
+    },
     /// Declares that this cluster replaces another one, whose clients then move to it. A Ferrolite extension.
     Succeed {
         /// The [identity](crate::outcome::Horizon::identity) of the other cluster.
@@ -346,6 +352,31 @@ pub enum Request {
         /// Its new value, or `None` to remove it.
         value: Option<String>,
     },
+}
+
+/// What a [`Request::Trust`] does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TrustAction {
+    /// Returns what precedes a token in a client string, or nothing if the cluster has no secret.
+    ClientPrefix,
+    /// Returns the certificate of the cluster's CA.
+    Authority,
+    /// Returns the server's configuration. Only members get its private records.
+    Configuration,
+    /// Returns an invitation.
+    Invite {
+        /// How long it is valid.
+        seconds: u64,
+    },
+    /// Replaces the cluster secret, and withdraws all invitations.
+    Rotate {
+        /// The new secret.
+        secret: Secret,
+        /// Whether to replace the CA too.
+        with_authority: bool,
+    },
+    /// Clears the replicated revocations of certificates.
+    ForgetRevocations,
 }
 
 /// Where a change feed starts.

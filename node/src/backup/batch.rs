@@ -162,7 +162,12 @@ impl Request {
                 } else {
                     noted.max(previous)
                 },
-                payload: record.payload,
+                // A restore needs no configuration, and its records have private keys.
+                payload: if record.kind == EntryKind::Config.to_byte() {
+                    Default::default()
+                } else {
+                    record.payload
+                },
             });
             if went_back {
                 break;

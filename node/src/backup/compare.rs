@@ -125,7 +125,9 @@ fn compare_entries(log: &Log, entries: &[Entry]) -> Verdict {
             if entry.kind == EntryKind::Normal.to_byte() || entry.index == 1 {
                 verdict = Verdict::Same;
             }
-            (own.term, own.kind, &own.payload) != (entry.term, entry.kind, &entry.payload)
+            (own.term, own.kind) != (entry.term, entry.kind)
+                || own.kind != ferrolite_consensus::EntryKind::Config.to_byte()
+                    && own.payload != entry.payload
         } else {
             false
         };

@@ -4,18 +4,22 @@
 
 mod secured;
 
+use std::collections::BTreeMap;
 use std::future::Pending;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use ferrolite_client::Builder;
-use ferrolite_consensus::NodeId;
+use ferrolite_consensus::{Change, Configuration, NodeId};
 use ferrolite_socket::Socket;
-use ferrolite_wire::Secret;
+use ferrolite_wal::backend::Backend;
+use ferrolite_wire::{Secret, TrustAction};
 use tokio::net::TcpStream;
 
-use self::secured::Secured;
+pub(crate) use self::secured::{Admission, Standing, is_private, next_removal, without_secret};
+use self::secured::{Secured, is_managed};
 use crate::error::Error;
 use crate::options::Options;
 
@@ -55,20 +59,123 @@ pub(crate) struct Details {
     pub(crate) name: Option<String>,
 }
 
-impl Certificates {
-    /// Rejects the options that only TLS can enforce.
+pub(crate) type Chain = Vec<()>;
+
+#[derive(Debug)]
+pub(crate) struct Setup;
+
+impl Setup {
+    /// Rejects the options and the directories that need TLS.
     pub(crate) fn read(
-        _: Option<CertificateSource>,
-        _: bool,
+        _: (Option<CertificateSource>, Option<&str>),
+        directory: &Path,
         _: &str,
         options: &Options,
-    ) -> Result<Option<Arc<Self>>, Error> {
+    ) -> Result<Self, Error> {
         if options.revoked_certificates.is_some() || !options.node_names.is_empty() {
             let message =
                 "node names and revoked certificates require the `tls` feature of ferrolite-node";
             return Err(Error::Options(message.to_owned()));
         }
-        Ok(None)
+        if directory.join("trust").exists() {
+            return Err(needs_tls());
+        }
+        Ok(Self)
+    }
+
+    pub(crate) fn protects(&self) -> bool {
+        false
+    }
+
+    pub(crate) fn generate(&mut self) -> Result<bool, Error> {
+        Ok(false)
+    }
+
+    pub(crate) fn remove(_: &dyn Backend) -> Result<(), Error> {
+        Ok(())
+    }
+
+    pub(crate) fn open(
+        self,
+        _: (&Path, &dyn Backend),
+        (_, configuration): (NodeId, Option<&Configuration>),
+        _: Vec<String>,
+        _: bool,
+    ) -> Result<Option<Arc<Certificates>>, Error> {
+        match configuration.is_some_and(is_managed) {
+            true => Err(needs_tls()),
+            false => Ok(None),
+        }
+    }
+}
+
+fn needs_tls() -> Error {
+    Error::Setting(
+        "this node has used TLS, so it requires the `tls` feature of ferrolite-node".to_owned(),
+    )
+}
+
+impl Certificates {
+    pub(crate) fn standing(&self, _: &Chain) -> Standing {
+        match *self {}
+    }
+
+    pub(crate) fn covers(&self, _: &Chain, _: &str) -> bool {
+        match *self {}
+    }
+
+    pub(crate) fn note_listed(&self, _: &Configuration) {
+        match *self {}
+    }
+
+    pub(crate) fn are_required_of_peers(&self) -> bool {
+        match *self {}
+    }
+
+    pub(crate) fn allow_clear_text(&self, _: impl Fn()) -> Option<WatchGuard> {
+        match *self {}
+    }
+
+    pub(crate) fn adopt(&self, _: NodeId, _: &Configuration, _: &dyn Backend) -> Result<(), Error> {
+        match *self {}
+    }
+
+    pub(crate) fn have_changing_keys(&self) -> bool {
+        match *self {}
+    }
+
+    pub(crate) fn is_recorded(_: &Configuration, _: NodeId) -> bool {
+        false
+    }
+
+    pub(crate) fn next_change(
+        &self,
+        _: NodeId,
+        _: &Configuration,
+        _: &BTreeMap<NodeId, Chain>,
+    ) -> Result<Option<Change>, Error> {
+        match *self {}
+    }
+
+    pub(crate) fn admission(
+        &self,
+        _: &Configuration,
+        _: NodeId,
+        _: &Chain,
+    ) -> Result<Vec<Change>, Error> {
+        match *self {}
+    }
+
+    pub(crate) fn perform(
+        &self,
+        _: &Configuration,
+        _: &TrustAction,
+    ) -> Result<(Option<Change>, String), Error> {
+        match *self {}
+    }
+
+    pub(crate) async fn look_up(&self, _: TcpStream, _: &str) -> Option<Chain> {
+        match *self {}
     }
 
     pub(crate) async fn accept(
@@ -92,7 +199,7 @@ impl Certificates {
         match *self {}
     }
 
-    pub(crate) fn expiry(&self) -> SystemTime {
+    pub(crate) fn expiry(&self) -> Option<SystemTime> {
         match *self {}
     }
 

@@ -6,12 +6,12 @@ use std::time::{Duration, SystemTime};
 
 use ferrolite_socket::Socket;
 use ferrolite_tls::rustls::ServerConnection;
-use ferrolite_tls::{Details, explain, speaks_tls};
+use ferrolite_tls::{explain, speaks_tls};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::Certificates;
 use super::secured::Secured;
+use super::{Admission, Certificates, Chain, Scheme};
 
 impl Certificates {
     /// Performs the server's handshake. Returns `None` if it takes longer than `time_limit`. `end` is called once the
@@ -23,7 +23,10 @@ impl Certificates {
         end: impl Fn() + Send + Sync + 'static,
     ) -> io::Result<Option<Secured>> {
         let generation = self.generation();
-        let connection = ServerConnection::new(self.credentials.server());
+        let connection = ServerConnection::new(match &self.scheme {
+            Scheme::Files(files) => files.credentials.server(),
+            Scheme::Managed(managed) => Arc::clone(&managed.server),
+        });
         let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
         match timeout(time_limit, socket.handshake(Some(&self.turns))).await {
             Ok(Ok(())) => {}
@@ -34,27 +37,32 @@ impl Certificates {
             }
             Err(_) => return Ok(None),
         }
-        let shown = socket.certificates();
-        let certificate = shown.first().map(Details::of).transpose();
-        let certificate = certificate.map_err(io::Error::other)?;
+        let chain = socket.certificates();
+        let standing = self.standing(&chain);
         // A resumed session was only verified when it was created.
-        let has_expired = certificate
+        let has_expired = standing
+            .certificate
             .as_ref()
-            .is_some_and(|certificate| certificate.until < SystemTime::now());
-        let standing = self.watch_connection(shown.clone(), None, end);
-        // A reload from here on reviews this connection. An earlier one may have come after the handshake's check.
-        if standing.is_some()
-            && self.generation() != generation
-            && !self.credentials.trusts_client(&shown)
-        {
-            return Err(io::Error::other("its certificate is no longer trusted"));
-        }
+            .is_some_and(|it| it.until < SystemTime::now())
+            && self
+                .files()
+                .is_some_and(|it| !it.credentials.trusts_client(&chain));
+        let is_trusted = standing.certificate.is_some()
+            || standing.is_node
+            || standing
+                .admission
+                .is_some_and(|it| it != Admission::Removed);
+        let watched = match is_trusted {
+            true => (chain.clone(), None, true),
+            false => (Chain::new(), None, !self.are_required()),
+        };
+        let watch = self.watch(watched, generation, end);
         Ok(Some(Secured {
             socket,
-            certificate,
-            may_be_node: shown.first().is_some_and(|own| self.may_be_node(own)),
-            has_expired,
+            chain,
             standing,
+            has_expired,
+            watch,
         }))
     }
 
@@ -65,18 +73,36 @@ impl Certificates {
         stream: TcpStream,
         address: &str,
     ) -> io::Result<Option<Socket>> {
-        let connection = self.credentials.connection_to(address);
+        let connection = self.to_members.connection_to(address);
         let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
-        match socket.handshake(None).await {
-            Ok(()) => match socket.certificates().first() {
-                Some(shown) if self.may_be_node(shown) => Ok(Some(socket)),
-                _ => Err(io::Error::other(
+        match (socket.handshake(None).await, self.files()) {
+            (Ok(()), Some(files))
+                if !socket
+                    .certificates()
+                    .first()
+                    .is_some_and(|it| files.may_be_node(it)) =>
+            {
+                Err(io::Error::other(
                     "its certificate is not a node certificate, or none of its names is in --tls-node-names",
-                )),
-            },
-            Err(error) if !self.are_required() && !speaks_tls(&error) => Ok(None),
-            Err(error) => Err(explain_tls_error(error)),
+                ))
+            }
+            (Ok(()), _) => Ok(Some(socket)),
+            (Err(error), _) if !self.are_required_of_peers() && !speaks_tls(&error) => Ok(None),
+            (Err(error), _) => Err(explain_tls_error(error)),
         }
+    }
+
+    /// Returns what the node at `address` presents, which need not be a member yet.
+    pub(crate) async fn look_up(&self, stream: TcpStream, address: &str) -> Option<Chain> {
+        let Scheme::Managed(managed) = &self.scheme else {
+            return Some(self.connect(stream, address).await.ok()??.certificates());
+        };
+        let socket = Socket::secure(stream, managed.to_anyone.connection_to(address).ok()?);
+        socket
+            .handshake(None)
+            .await
+            .ok()
+            .map(|()| socket.certificates())
     }
 }
 

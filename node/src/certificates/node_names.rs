@@ -1,6 +1,6 @@
 //! The names that identify nodes: those that the operator has listed, and those on the certificates of members.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use ferrolite_consensus::NodeId;
 use parking_lot::Mutex;
@@ -8,29 +8,51 @@ use parking_lot::Mutex;
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct NodeNames {
-    listed: Vec<String>,
+    own: BTreeSet<String>,
+    /// The node's own list, or else that of the cluster.
+    listed: Mutex<BTreeSet<String>>,
     /// The name on the certificate that each node presented when this node last connected to it.
     observed: Mutex<HashMap<NodeId, String>>,
 }
 
 impl NodeNames {
     pub(super) fn new(listed: &[String]) -> Self {
+        let own: BTreeSet<_> = listed.iter().map(|name| name.trim().to_owned()).collect();
         Self {
-            listed: listed.iter().map(|name| name.trim().to_owned()).collect(),
+            listed: Mutex::new(own.clone()),
+            own,
             observed: Mutex::default(),
         }
     }
 
+    pub(super) fn own(&self) -> BTreeSet<String> {
+        self.own.clone()
+    }
+
+    /// Uses the cluster's list, unless this node has its own.
+    pub(super) fn inherit(&self, names: BTreeSet<String>) {
+        if self.own.is_empty() {
+            *self.listed.lock() = names;
+        }
+    }
+
+    pub(super) fn has_list(&self) -> bool {
+        !self.listed.lock().is_empty()
+    }
+
     /// Whether a certificate with these names can be a node's. Without a list, every one can.
     pub(super) fn permits(&self, names: &[String]) -> bool {
-        let is_listed = |name: &String| self.listed.iter().any(|entry| matches(entry, name));
-        self.listed.is_empty() || names.iter().any(is_listed)
+        let listed = self.listed.lock();
+        let is_listed = |name: &String| listed.iter().any(|entry| matches(entry, name));
+        listed.is_empty() || names.iter().any(is_listed)
     }
 
     /// Whether the list contains this exact name, and not only a wildcard that covers it.
     pub(crate) fn lists(&self, name: &str) -> bool {
-        let mut listed = self.listed.iter();
-        listed.any(|entry| entry.eq_ignore_ascii_case(name))
+        self.listed
+            .lock()
+            .iter()
+            .any(|entry| entry.eq_ignore_ascii_case(name))
     }
 
     /// Records the name on the certificate that this node found at another node's address.

@@ -7,7 +7,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ferrolite_consensus::{Change, Member, Role};
+use ferrolite_consensus::{Change, Role};
 use ferrolite_users::{Credentials, Level, schema};
 use ferrolite_wire::{ErrorCode, NodeInfo, NodesFormat, Request, Response, Secret, Value, Version};
 
@@ -33,6 +33,8 @@ const PUBLIC_FIELDS: [&str; 8] = [
     "term",
     "leader",
 ];
+/// The further fields that a node needs in order to join.
+const JOINING_FIELDS: [&str; 3] = ["cluster", "bootstrap", "roles"];
 /// The error messages in a node's status. They can name any database.
 const ERROR_TEXTS: [&str; 5] = [
     "/halted",
@@ -87,10 +89,10 @@ impl Connection {
                 {
                     return Err(Failure::misuse(fault));
                 }
-                self.change(Change::Add(Member::new(id, Role::Spare, address)), false)
-                    .await?;
+                self.add(id, address).await?;
                 Response::Empty
             }
+            Request::Trust { action } => self.trust(action).await?,
             Request::Assign { id, role } | Request::ForceAssign { id, role } => {
                 let role = consensus_role(role);
                 self.change(Change::SetRole { id, role }, is_forced).await?;
@@ -98,6 +100,7 @@ impl Connection {
             }
             Request::Remove { id } | Request::ForceRemove { id } => {
                 self.change(Change::Remove { id }, is_forced).await?;
+                self.revoke_removed().await;
                 Response::Empty
             }
             Request::Transfer { id } => {
@@ -122,7 +125,7 @@ impl Connection {
     }
 
     /// Changes the membership, unless the client cancels the request first.
-    async fn change(&self, change: Change, is_forced: bool) -> Result<(), Failure> {
+    pub(super) async fn change(&self, change: Change, is_forced: bool) -> Result<(), Failure> {
         tokio::select! {
             changed = self.context.handle.change_with_force(change, is_forced) => Ok(changed?),
             () = client_cancelled(&self.interrupts) => Err(Failure::new(
@@ -244,7 +247,10 @@ impl Connection {
             }
         }
         if let Some(state) = state.as_object_mut().filter(|_| !rights.status) {
-            state.retain(|name, _| PUBLIC_FIELDS.contains(&name.as_str()));
+            state.retain(|name, _| {
+                PUBLIC_FIELDS.contains(&name.as_str())
+                    || self.access.has_admission() && JOINING_FIELDS.contains(&name.as_str())
+            });
         }
         state.to_string()
     }
@@ -253,7 +259,7 @@ impl Connection {
 impl Connection {
     /// Authorizes a request.
     pub(super) async fn allow(&mut self, request: &Request) -> Result<(), Failure> {
-        match Need::of(request) {
+        match self.access.need(request) {
             Need::Nothing => Ok(()),
             Need::Opened(db) => {
                 let database = self.database(db)?;

@@ -105,7 +105,7 @@ impl Connection {
         &self,
         request: &Request,
     ) -> Result<Option<Dependency>, Failure> {
-        Ok(match Need::of(request) {
+        Ok(match self.access.need(request) {
             _ if matches!(request, Request::Open { .. }) => None,
             Need::Named(name, level) => {
                 let name = Box::pin(self.resolve_name(request, name)).await?;

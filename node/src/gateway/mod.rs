@@ -34,6 +34,7 @@ mod settings;
 mod shutdown_notice;
 mod succession;
 mod surplus_parameters;
+mod trust;
 mod watch;
 
 use std::pin::{Pin, pin};

@@ -28,6 +28,8 @@ use crate::sys::stream::OwnedFd;
 #[must_use = "a builder does nothing until it is started"]
 pub struct NodeBuilder {
     pub(super) id: u64,
+    /// `id` is only the default of a cluster's first node.
+    pub(super) chooses_id: bool,
     pub(super) address: String,
     pub(super) directory: PathBuf,
     pub(super) bootstrap: bool,
@@ -46,6 +48,8 @@ pub struct NodeBuilder {
     pub(crate) relay: Option<Relay>,
     pub(super) certificates: Option<CertificateSource>,
     pub(super) encryption: encryption::Settings,
+    pub(super) secret: Option<Secret>,
+    pub(super) is_insecure: bool,
     pub(super) tls_optional: bool,
     pub(super) choices: Choices,
     pub(super) web: Vec<Listener>,
@@ -57,6 +61,7 @@ impl NodeBuilder {
     pub(super) fn new(id: u64, address: String, directory: PathBuf) -> Self {
         Self {
             id,
+            chooses_id: false,
             address,
             directory,
             bootstrap: false,
@@ -73,6 +78,8 @@ impl NodeBuilder {
             relay: None,
             certificates: None,
             encryption: Default::default(),
+            secret: None,
+            is_insecure: false,
             tls_optional: false,
             choices: Choices::default(),
             web: Vec::new(),
@@ -89,9 +96,9 @@ impl NodeBuilder {
     /// [`launch`](Self::launch).
     ///
     /// ```no_run
-    /// # async fn example(id: u64, address: &str) -> Result<(), Box<dyn std::error::Error>> {
+    /// # async fn example(address: &str, secret: &str) -> Result<(), Box<dyn std::error::Error>> {
     /// let all = ["10.0.0.1:9001", "10.0.0.2:9001", "10.0.0.3:9001"];
-    /// let node = ferrolite_node::Node::builder(id, address, "/var/lib/app").peers(all).start().await?;
+    /// let node = ferrolite_node::Node::at(address, "/var/lib/app").secret(secret).peers(all).start().await?;
     /// # Ok(())
     /// # }
     /// ```
@@ -223,7 +230,8 @@ impl NodeBuilder {
     }
 
     /// Also accepts clear text, and uses it with members that do not support TLS, so that a cluster can switch to TLS
-    /// node by node. Nothing is protected in this mode: once all nodes have certificates, restart each without it.
+    /// node by node. Nothing is protected in this mode: once all nodes have certificates or the secret, and all clients use
+    /// TLS, restart each without it.
     #[cfg(feature = "tls")]
     pub fn tls_optional(mut self) -> Self {
         self.tls_optional = true;
@@ -275,7 +283,8 @@ impl NodeBuilder {
     /// Returns an error if the data directory belongs to another node or cluster, or is corrupt, in use or not
     /// writable; if the port cannot be bound; if the cluster to join does not respond or rejects the node; or if the node lacks one
     /// of the cluster's [settings](Self::change_setting).
-    pub async fn start(self) -> Result<Node, Error> {
+    pub async fn start(mut self) -> Result<Node, Error> {
+        self = self.resolve_strings();
         let node = self.begin(Box::new(Environment::system))?;
         let mut refusal = node.handle.store.settings.refusal.subscribe();
         let ready = tokio::select! {
@@ -309,9 +318,10 @@ impl NodeBuilder {
     }
 
     pub(super) fn launch_in(
-        self,
+        mut self,
         open: impl FnOnce(&Path) -> Result<Environment, Error>,
     ) -> Result<Node, Error> {
+        self = self.resolve_strings();
         let node = self.begin(Box::new(open))?;
         let (told, decided) = std::sync::mpsc::channel();
         let (handle, posting) = (node.handle.clone(), node.posting.clone());
@@ -346,11 +356,8 @@ impl NodeBuilder {
         if self.is_non_voter && self.bootstrap {
             return invalid("a non-voter cannot bootstrap a cluster: let it join one");
         }
-        if self.tls_optional && self.certificates.is_none() {
-            return invalid("optional TLS requires a certificate");
-        }
-        if self.choices.is_without_tls && self.certificates.is_some() {
-            return invalid("a node without TLS cannot have certificates");
+        if self.choices.is_without_tls && (self.certificates.is_some() || self.secret.is_some()) {
+            return invalid("a node without TLS cannot have certificates or a secret");
         }
         if !self.serves_http && !self.web.is_empty() {
             return invalid("cannot add an HTTP listener: HTTP is disabled");

@@ -50,6 +50,12 @@ pub(super) async fn admit(
         is_local,
         ..Caller::default()
     };
+    let end = move || {
+        if let Some(task) = task.get() {
+            log::info!("closing a connection: it is no longer trusted");
+            task.abort();
+        }
+    };
     let Some(certificates) = certificates.filter(|_| is_tls) else {
         let socket = Socket::new(stream);
         if is_tls {
@@ -57,21 +63,17 @@ pub(super) async fn admit(
             socket.lingering_close().await?;
             return Ok(None);
         }
-        let is_welcome = is_local || !certificates.is_some_and(|it| it.are_required());
+        let allowed = certificates
+            .filter(|_| !is_local)
+            .map(|it| it.allow_clear_text(end));
         return Ok(Some(Accepted {
             socket,
             caller,
-            refusal: (!is_welcome).then_some(
-                "this port requires TLS, but received plaintext: connect with certificates",
+            refusal: matches!(allowed, Some(None)).then_some(
+                "this port requires TLS, but received plaintext: connect with a client string in FERROLITE_TOKEN, or with certificates",
             ),
-            standing: None,
+            standing: allowed.flatten(),
         }));
-    };
-    let end = move || {
-        if let Some(task) = task.get() {
-            log::info!("closing a connection: its certificate is no longer trusted");
-            task.abort();
-        }
     };
     let Some(secured) = certificates.accept(stream, time_limit, end).await? else {
         return Ok(None);
@@ -79,22 +81,11 @@ pub(super) async fn admit(
     Ok(Some(Accepted {
         socket: secured.socket,
         caller: Caller {
-            certificate: secured.certificate,
-            may_be_node: secured.may_be_node,
+            chain: secured.standing.admission.map(|_| Arc::new(secured.chain)),
+            standing: secured.standing,
             ..caller
         },
         refusal: secured.has_expired.then_some("the certificate has expired"),
-        standing: secured.standing,
+        standing: Some(secured.watch),
     }))
-}
-
-impl Accepted {
-    /// The reason why this connection cannot be a peer's, if any.
-    pub(super) fn refused_as_peer(&self, certificates: Option<&Arc<Certificates>>) -> Option<&str> {
-        let demanded = certificates.is_some_and(|certificates| certificates.are_required());
-        self.refusal.or_else(|| {
-            (demanded && !self.caller.may_be_node && !self.caller.is_local)
-                .then_some("peers must present a node certificate")
-        })
-    }
 }

@@ -216,9 +216,8 @@ impl Services {
         protocols: Protocols,
         slot: Slot,
     ) -> io::Result<()> {
-        let certificates = self.context.certificates.as_ref();
         self.context.peering.calls.stalls.add(&accepted.socket);
-        let no_peer = accepted.refused_as_peer(certificates).map(str::to_owned);
+        let no_peer = accepted.refusal.map(str::to_owned);
         let Accepted {
             socket,
             caller,

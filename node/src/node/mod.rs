@@ -22,6 +22,7 @@ mod listener;
 mod overdue_heartbeats;
 mod peer;
 mod pending_promotions;
+pub(crate) mod protection;
 mod rediscovery;
 mod removal;
 mod single_voter;
@@ -147,6 +148,14 @@ impl Node {
         directory: impl Into<PathBuf>,
     ) -> NodeBuilder {
         NodeBuilder::new(id, address.into(), directory.into())
+    }
+
+    /// Like [`builder`](Self::builder), for a node that chooses its ID at its first start, and keeps it in its directory.
+    pub fn at(address: impl Into<String>, directory: impl Into<PathBuf>) -> NodeBuilder {
+        NodeBuilder {
+            chooses_id: true,
+            ..Self::builder(1, address, directory)
+        }
     }
 
     /// The node's id.

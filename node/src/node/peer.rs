@@ -7,9 +7,9 @@ use crate::users::Caller;
 
 /// Serves or rejects the peer.
 pub(super) async fn serve(services: Services, caller: &Caller, mut inbound: Inbound) {
-    let (users, id) = (&services.context.users, inbound.announced.0);
+    let (users, announced) = (&services.context.users, inbound.announced.clone());
     if inbound.refusal.is_none() {
-        inbound.refusal = users.peer_refusal(caller, id).await;
+        inbound.refusal = users.peer_refusal(caller, &announced).await;
     }
     let is_admitted = inbound.refusal.is_none();
     let handle = services.context.handle.clone();
@@ -21,8 +21,8 @@ pub(super) async fn serve(services: Services, caller: &Caller, mut inbound: Inbo
     };
     tokio::select! {
         () = serving => {}
-        reason = users.peer_disqualified(caller, id), if is_admitted => {
-            log::warn!(peer = id, reason:%; "disconnected a peer");
+        reason = users.peer_disqualified(caller, &announced), if is_admitted => {
+            log::warn!(peer = announced.0, reason:%; "disconnected a peer");
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The entry that removes a node is sent only to the remaining members, so a node without a leader [asks](super::spare) for the list.
 //! One that was removed before it started joins again if it has servers to join. It still has its log and its votes, so that is as
-//! safe as a long absence. One that is removed while it runs must not undo the operator's command, and reports its removal.
+//! safe as a long absence. In a cluster with TLS, removal is a revocation, so it does not. One that is removed while it runs must not undo the operator's command, and reports its removal.
 
 use std::time::Duration;
 
@@ -34,19 +34,20 @@ impl Node {
 
     /// Starts the task that acts on a removal, after it has completed the node's `first` join.
     pub(super) fn watch_removal(&self, builder: &NodeBuilder, first: Option<Joining>) {
-        let again = (!builder.join.is_empty()).then(|| Joining::of(self, builder));
+        let is_revoked = self.calls.certificates().is_some();
+        let again = (!builder.join.is_empty() && !is_revoked).then(|| Joining::of(self, builder));
         let grace = GRACE + builder.options.election_timeout().1;
         let handle = self.handle.clone();
         self.in_background(async move {
             if let Some(first) = first {
                 first.retry_until_joined().await;
             }
-            watch(handle, again, grace).await;
+            watch(handle, again, grace, is_revoked).await;
         });
     }
 }
 
-async fn watch(handle: Handle, joining: Option<Joining>, grace: Duration) {
+async fn watch(handle: Handle, joining: Option<Joining>, grace: Duration, is_revoked: bool) {
     let removal = &handle.spare_inbox.removal;
     let mut lists = handle.spare_inbox.is_unlisted.subscribe();
     let mut status = handle.status.clone();
@@ -74,6 +75,9 @@ async fn watch(handle: Handle, joining: Option<Joining>, grace: Duration) {
             }
             _ if !is_certain => continue,
             _ if was_member => Ok(()),
+            _ if is_revoked => Err(format!(
+                "this node was removed from its cluster; to add it again, empty {directory}"
+            )),
             _ => Err(format!(
                 "this node was removed from its cluster; start it with --join to add it again, or delete {directory}"
             )),

@@ -15,7 +15,7 @@ use super::spare::{self, Spare};
 use super::{Network, Node, overdue_heartbeats, pending_promotions, spawn};
 use crate::backup;
 use crate::backup_health::BackupHealth;
-use crate::certificates::Certificates;
+use crate::certificates::Setup;
 use crate::changes::webhook;
 use crate::context::Context;
 use crate::context::shutdown::Shutdown;
@@ -24,8 +24,11 @@ use crate::databases::follower_reads;
 use crate::embedded::{Endpoint, NodeHost};
 use crate::environment::Environment;
 use crate::environment::data_directory::DataDirectory;
+use crate::environment::encryption::Encryption;
 use crate::error::Error;
 use crate::gateway::HeartbeatSenders;
+use crate::options::Options;
+use crate::peers::keeper::Keeper;
 use crate::peers::{Addresses, Connector, Identity, Peering, Peers};
 use crate::replica::LogRunner;
 use crate::replica::handle::Handle;
@@ -65,12 +68,46 @@ impl NodeBuilder {
         let (layer, encryption) = self.encryption.apply(&self.directory)?;
         let path = self.directory.clone();
         let directory = DataDirectory { path, layer };
+        let this = Self {
+            id: self.choose_id(&directory)?,
+            ..self.clone()
+        };
+        this.assemble(open, (directory, encryption), options, functions)
+    }
+
+    /// The ID that the node was given, or else that of its directory, or else a new one.
+    fn choose_id(&self, directory: &DataDirectory) -> Result<u64, Error> {
+        if !self.chooses_id {
+            return Ok(self.id);
+        }
+        // Seven digits are easy to type, and rarely collide. The leader refuses a collision.
+        let random = getrandom::u64().map_err(|error| {
+            Error::io("choosing an ID", std::io::Error::other(error.to_string()))
+        })?;
+        Ok(directory.owner()?.unwrap_or(if self.founds_alone() {
+            self.id
+        } else {
+            1_000_000 + random % 9_000_000
+        }))
+    }
+
+    fn assemble(
+        &self,
+        open: OpenEnvironment<'_>,
+        (directory, encryption): (DataDirectory, Option<Encryption>),
+        options: Options,
+        functions: ferrolite_sql::Functions,
+    ) -> Result<Node, Error> {
         self.check_address(&directory)?;
-        let (source, optional) = (self.certificates.clone(), self.tls_optional);
-        let certificates = Certificates::read(source, optional, &self.address, &self.options)?;
+        let given = (
+            self.certificates.clone(),
+            self.secret.as_ref().map(|it| &*it.0),
+        );
+        let mut setup = Setup::read(given, &self.directory, &self.address, &self.options)?;
         let network = Network::new(ThreadPlan::new(&self.options))?;
         // Bind first: with port 0 the system chooses the port, which is part of the advertised address.
         let (address, listeners) = self.bind()?;
+        self.protect(&mut setup, &directory, &listeners)?;
         let joins = !self.join.is_empty();
         let own = (self.id, &*address);
         let formation = dqlite_migration::Formation {
@@ -129,12 +166,22 @@ impl NodeBuilder {
             cluster,
         });
         let addresses = Arc::<Addresses>::default();
-        let calls = Arc::new(Connector::new(self.dial.clone(), certificates.clone()));
         let runtime = network.handle()?;
         let members = spare_record
             .as_ref()
             .map(|it| it.members.clone())
             .or(logged);
+        let certificates = match self.choices.is_without_tls {
+            true => Setup::remove(store.directory()).map(|()| None)?,
+            false => {
+                let (files, names) = (
+                    (&*self.directory, store.directory()),
+                    self.server_names(&listeners),
+                );
+                setup.open(files, (self.id, members.as_ref()), names, self.tls_optional)?
+            }
+        };
+        let calls = Arc::new(Connector::new(self.dial.clone(), certificates.clone()));
         self.refuse_copy(&handle, members.as_ref(), &address, (&runtime, &calls))?;
         runtime.spawn(boxed(calls.watch_stalls()));
         let peering = Arc::new(Peering {
@@ -208,11 +255,7 @@ impl NodeBuilder {
         let backup_health = Arc::new(BackupHealth::new(handle.clone(), backup.clone()));
         runtime.spawn(boxed(Arc::clone(&backup_health).watch()));
         let heartbeats = Arc::<HeartbeatSenders>::default();
-        let users = Arc::new(Users::new(
-            handle.clone(),
-            Arc::clone(&node.calls),
-            listeners.iter().chain(&self.web).map(Listener::address),
-        )?);
+        let users = Arc::new(Users::new(handle.clone(), Arc::clone(&node.calls))?);
         if let Some(record) = spare_record.as_ref().filter(|_| handle.status().is_spare) {
             users.resume_as_spare(record.has_users);
         }
@@ -221,7 +264,11 @@ impl NodeBuilder {
             .settings
             .observe(&users, Users::follow_settings);
         runtime.spawn(boxed(Arc::clone(&users).keep()));
+        let keeper = Arc::new(Keeper::new(handle.clone(), Arc::clone(&node.calls)));
+        runtime.spawn(boxed(Arc::clone(&keeper).run(self.choices.is_without_tls)));
         let context = Arc::new(Context {
+            keeper,
+            must_not_grow: self.must_not_grow(&listeners),
             encryption,
             requests: AtomicU64::new(0),
             shutdown: Shutdown::new(self.relay.is_some()),
@@ -273,6 +320,7 @@ impl NodeBuilder {
         let spare = Spare {
             handle: handle.clone(),
             users: Arc::clone(&context.users),
+            certificates: context.certificates.clone(),
             addresses: Arc::clone(&addresses),
             servers: self
                 .join

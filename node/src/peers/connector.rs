@@ -26,7 +26,7 @@ use tokio::time::timeout;
 
 use super::HANDSHAKE_TIMEOUT;
 use super::trust_watch::Watched;
-use crate::certificates::{Certificates, has_certificate};
+use crate::certificates::{Certificates, Chain, has_certificate};
 use crate::sys::stream::{OwnedFd, adopt};
 
 /// Limits the threads that clients leave behind while the dial function blocks.
@@ -195,6 +195,15 @@ impl Connector {
     ) -> io::Result<Watched> {
         let (socket, distrust) = self.open_with_distrust(address, limit).await?;
         Ok(Watched::new(socket, distrust))
+    }
+
+    /// Returns the certificates of the node at this address, which need not be trusted yet.
+    pub(super) async fn look_up(&self, address: &str) -> Option<Chain> {
+        let found = async {
+            let stream = self.connect(address, SHORTEST_TIMEOUT).await.ok()?;
+            self.certificates.as_ref()?.look_up(stream, address).await
+        };
+        timeout(HANDSHAKE_TIMEOUT, found).await.ok()?
     }
 
     /// Opens a plain stream to the member with this address.
@@ -392,12 +401,15 @@ mod tls_tests {
                 stream.read_exact(&mut said).await.unwrap();
                 said
             });
-            let certificates = Certificates::read(
-                Some(files.clone().into()),
-                is_optional,
-                &address,
-                &Options::default(),
-            );
+            let data = directory.path().join(is_optional.to_string());
+            let root = ferrolite_wal::backend::DirBackend::open(&data).unwrap();
+            let given = (Some(files.clone().into()), None);
+            let setup =
+                crate::certificates::Setup::read(given, &data, &address, &Options::default());
+            let certificates =
+                setup
+                    .unwrap()
+                    .open((&data, &root), (1, None), Vec::new(), is_optional);
             let calls = Connector::new(None, certificates.unwrap());
             match calls.open(&address).await {
                 Ok(socket) => {

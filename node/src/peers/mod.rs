@@ -20,6 +20,7 @@ mod foreign_cluster;
 pub(crate) mod framing;
 pub(crate) mod handshake;
 mod inbound;
+pub(crate) mod keeper;
 mod outbound;
 mod send_queue;
 mod trust_watch;

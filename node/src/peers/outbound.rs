@@ -32,7 +32,7 @@ use super::framing::{put_frame, read_frame};
 use super::handshake::{Answer, Hello, Identity};
 use super::send_queue::SendQueue;
 use crate::buffers::Buffers;
-use crate::certificates::{explain_tls_error, has_certificate};
+use crate::certificates::{Certificates, explain_tls_error, has_certificate};
 use crate::liveness::Redial;
 use crate::messages::{AUTOMATIC_ROLE, IS_RESPONSE, REQUIRED_CAPABILITIES, announcements};
 use crate::replica::event::{Connection, Event};
@@ -154,7 +154,7 @@ impl Outbound {
                         // Log once per reason, not once per attempt.
                         if logged != error {
                             let address = &self.address;
-                            log::warn!(peer = self.to, address:%, error:%; "cannot connect to a peer");
+                            log::log!(self.failure_level(), peer = self.to, address:%, error:%; "cannot connect to a peer");
                             logged = error;
                         }
                         if !self.report_failure() {
@@ -181,6 +181,21 @@ impl Outbound {
                     true
                 }
             };
+        }
+    }
+
+    /// A node that is joining is not trusted until its key is recorded, which follows at once.
+    fn failure_level(&self) -> log::Level {
+        let status = self.handle.status.borrow();
+        let has_key = |id| {
+            status
+                .configuration
+                .as_ref()
+                .is_some_and(|it| Certificates::is_recorded(it, id))
+        };
+        match has_key(self.identity.id) && !has_key(self.to) {
+            true => log::Level::Info,
+            false => log::Level::Warn,
         }
     }
 

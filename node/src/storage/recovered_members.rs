@@ -45,11 +45,12 @@ const PROMISED: &str = "promised";
 const ASIDE: &str = "superseded";
 /// The files that a node must keep, ending with the one that marks a data directory. All others are recreated at each
 /// start.
-pub(super) const DATA: [&str; 9] = [
+pub(super) const DATA: [&str; 10] = [
     "log",
     "databases",
     "checkpoint",
     "membership",
+    "trust",
     manifest::FILES[0],
     manifest::FILES[1],
     SUPERBLOCK.name,

@@ -8,12 +8,13 @@ use std::sync::Arc;
 
 use ferrolite_users::schema::{CHANGE_PASSWORD, DATABASE};
 use ferrolite_users::{Credentials, Level, Principal, Rights};
-use ferrolite_wire::{ErrorCode, Request, Value};
+use ferrolite_wire::{ErrorCode, Request, TrustAction, Value};
 use tokio::sync::watch;
 
 pub(crate) use self::subject::{LOGIN_BYTES, LOGIN_TIMEOUT, Subject};
 use super::authenticate::Refused;
 use super::{Caller, LoadedUsers, Users, verification};
+use crate::certificates::{Admission, Chain};
 use crate::sessions::failure::Failure;
 
 /// The permission that a request requires.
@@ -65,7 +66,11 @@ impl<'r> Need<'r> {
             | Request::ExportPosition
             | Request::Interrupt { .. }
             | Request::Finalize { .. } => Self::Nothing,
-            Request::Describe { .. }
+            Request::Trust {
+                action:
+                    TrustAction::ClientPrefix | TrustAction::Authority | TrustAction::Configuration,
+            }
+            | Request::Describe { .. }
             | Request::Statements
             | Request::Databases
             | Request::StaleDatabases => Self::Status,
@@ -101,6 +106,43 @@ impl Access {
 
     pub(crate) fn subject(&self) -> &Subject {
         &self.subject
+    }
+
+    /// What the request needs from this client. A node that adds itself needs nothing more.
+    pub(crate) fn need<'r>(&self, request: &'r Request) -> Need<'r> {
+        match request {
+            Request::Add { address, .. } if self.chain_of_joiner(address).is_some() => {
+                Need::Nothing
+            }
+            _ => Need::of(request),
+        }
+    }
+
+    /// Whether the client has anything that may admit it as a node.
+    pub(crate) fn has_admission(&self) -> bool {
+        self.caller
+            .standing
+            .admission
+            .is_some_and(|it| it != Admission::Removed)
+    }
+
+    /// The client's certificates, if it may add itself as the node at `address`.
+    pub(crate) fn chain_of_joiner(&self, address: &str) -> Option<Arc<Chain>> {
+        self.caller
+            .chain
+            .clone()
+            .filter(|_| self.subject.users.may_join(&self.caller, address))
+    }
+
+    /// Gives a client that has just joined the rights of a member.
+    pub(crate) fn become_node(&mut self) {
+        (self.caller.standing.is_node, self.caller.standing.admission) = (true, None);
+        self.subject.person = self.caller.person();
+    }
+
+    /// Whether the connection comes from a node.
+    pub(crate) fn is_member(&self) -> bool {
+        self.caller.standing.is_node
     }
 
     /// Authenticates the client. After a failure it is anonymous.
@@ -197,6 +239,27 @@ impl Access {
 
     /// The error for a client that is not authorized to do `what`.
     pub(crate) fn refusal(&self, what: &str) -> Failure {
+        let reason = match self
+            .caller
+            .standing
+            .admission
+            .filter(|_| self.subject.person == self.caller.person())
+        {
+            Some(Admission::Removed) => {
+                "this node was removed from the cluster; to add it again, empty its data directory"
+            }
+            Some(Admission::Invitation) => "an invitation only admits a node",
+            Some(Admission::Secret | Admission::SecretOfClient) => {
+                "the cluster has users, so its secret only admits nodes; use a client string from `ferrolite user token`"
+            }
+            _ => "",
+        };
+        if !reason.is_empty() {
+            return Failure::new(
+                ErrorCode::AUTH,
+                format!("not authorized to {what}: {reason}"),
+            );
+        }
         let Some(who) = self.who() else {
             let users = &self.subject.users;
             if let Some(reason) = users.login_error() {
@@ -205,7 +268,7 @@ impl Access {
             }
             let way = match users.may_have_users() {
                 true => "log in as a user with permission to",
-                false => "present a certificate to",
+                false => "present a certificate, or the cluster secret, to",
             };
             return Failure::new(ErrorCode::AUTH, format!("not authorized: {way} {what}"));
         };

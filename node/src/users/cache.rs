@@ -21,13 +21,11 @@ pub(super) const HAS_TABLES: &str = "SELECT 1 FROM sqlite_schema WHERE type = 't
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before a failed reload is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// How long a starting node waits for its cluster before it warns that there are no users.
-const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Users {
     /// Reloads the users on every change, for as long as the node runs.
     pub(crate) async fn keep(self: Arc<Self>) {
-        tokio::join!(self.follow(), self.warn(), self.answer_spares());
+        tokio::join!(self.follow(), self.answer_spares());
     }
 
     async fn follow(&self) {
@@ -158,33 +156,6 @@ impl Users {
             return Ok(Vec::new());
         }
         query(&mut database, READ, Vec::new()).await
-    }
-
-    /// Logs one warning if the node is reachable from other machines without authentication or encryption.
-    async fn warn(&self) {
-        let Some(address) = &self.exposed else {
-            return;
-        };
-        let mut status = self.handle.status.clone();
-        let found = status.wait_for(|status| status.leader.is_some());
-        // A joining node does not know its cluster's users yet.
-        drop(tokio::time::timeout(DISCOVERY_TIMEOUT, found).await);
-        let known = self.known().await;
-        let has_users = known.directory.as_ref().is_none_or(|it| !it.is_empty());
-        if self.requires_certificates {
-            return;
-        }
-        if has_users {
-            log::warn!(
-                "connections to {address} are not encrypted, which exposes passwords and data: create certificates \
-                 with `ferrolite certificate DIR`, and start the nodes with them (--tls-cert, --tls-key, --tls-ca)"
-            );
-        } else {
-            log::warn!(
-                "authentication is disabled: anyone who can reach {address} can read and change all data; create the \
-                 first user with `ferrolite user add NAME --admin`"
-            );
-        }
     }
 }
 

@@ -3,19 +3,20 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ferrolite_users::Principal;
 
 use super::Users;
-use crate::certificates::Details;
+use crate::certificates::{Admission, Chain, Standing};
 
 /// The peer of a connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Caller {
-    /// The verified client certificate, if any.
-    pub(crate) certificate: Option<Details>,
-    /// The certificate's key usages and names are those of a node. It may still be a user's.
-    pub(crate) may_be_node: bool,
+    /// What it has proved in the TLS handshake.
+    pub(crate) standing: Standing,
+    /// Its certificates, if it may want to join.
+    pub(crate) chain: Option<Arc<Chain>>,
     /// The connection uses a Unix socket, whose file mode controls access.
     pub(crate) is_local: bool,
     /// The source address, if it distinguishes callers.
@@ -30,18 +31,30 @@ impl Caller {
         if let Some(client) = &self.client {
             return client.clone();
         }
-        match &self.certificate {
+        let Standing {
+            certificate,
+            is_node,
+            admission,
+            key,
+        } = &self.standing;
+        let has_secret = matches!(
+            admission,
+            Some(Admission::Secret | Admission::SecretOfClient)
+        );
+        match key {
             _ if self.is_local => Principal::Local,
-            Some(certificate) => Principal::Holder {
-                name: certificate.name.clone(),
-                is_node: self.may_be_node,
+            // The secret counts like a trusted certificate without a name.
+            _ if certificate.is_some() || *is_node || has_secret => Principal::Holder {
+                name: certificate.as_ref().and_then(|it| it.name.clone()),
+                is_node: *is_node,
             },
+            Some(key) => Principal::Token(*key),
             None => Principal::Stranger,
         }
     }
 
     /// Describes the identity for a node that receives a forwarded request: `anonymous`, `local`, or `client` or `server`
-    /// for a certificate, followed by a colon and its name if it has one.
+    /// for a certificate, followed by a colon and its name if it has one, or `key:` and the bytes of a fingerprint in JSON.
     pub(crate) fn description(&self) -> Cow<'static, str> {
         match self.person() {
             Principal::Local => "local".into(),
@@ -49,6 +62,7 @@ impl Caller {
                 let kind = if is_node { "server" } else { "client" };
                 name.map_or(kind.into(), |name| format!("{kind}:{name}").into())
             }
+            Principal::Token(key) => format!("key:{key:?}").into(),
             _ => "anonymous".into(),
         }
     }
@@ -77,6 +91,9 @@ impl Users {
                 name,
                 is_node: kind == "server",
             },
+            "key" => name
+                .and_then(|it| serde_json::from_str(&it).ok())
+                .map_or(Principal::Stranger, Principal::Token),
             _ => Principal::Stranger,
         };
         Some(Caller {
@@ -88,7 +105,7 @@ impl Users {
 
 impl fmt::Display for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.certificate {
+        match &self.standing.certificate {
             Some(certificate) => match &certificate.name {
                 Some(name) => write!(f, "the client with the certificate {name:?}")?,
                 None => f.write_str("a client with an unnamed certificate")?,

@@ -4,7 +4,7 @@
 //! keeps them in memory and reloads them when that database changes ([`cache`]), so they are available even without a
 //! leader. A [spare] copies them from the leader. Credentials are [verified](verification) once and then cached for a few minutes.
 //!
-//! Without users and certificates, every client has all rights. Otherwise an anonymous client may only query the leader
+//! Without users and TLS, every client has all rights. Otherwise an anonymous client may only query the leader
 //! and the members. A client on a Unix socket has all rights, because the file mode controls access. This also lets an
 //! administrator recover from a lost password.
 //!
@@ -15,7 +15,6 @@ mod authenticate;
 mod cache;
 mod caller;
 mod nodes;
-mod public_addresses;
 mod spare;
 #[cfg_attr(not(feature = "users"), path = "verification/disabled.rs")]
 mod verification;
@@ -49,10 +48,6 @@ pub(crate) struct Users {
     handle: Handle,
     /// Connects to other members, and has the node's certificates.
     calls: Arc<Connector>,
-    /// Clients that are not users must present a certificate.
-    requires_certificates: bool,
-    /// A listening address that is reachable from other machines.
-    exposed: Option<String>,
     known: watch::Sender<Arc<LoadedUsers>>,
     /// Serializes reloads, so that the latest one wins.
     reading: tokio::sync::Mutex<()>,
@@ -87,12 +82,7 @@ enum Origin {
 }
 
 impl Users {
-    /// Creates the user state of a node that listens on `addresses`.
-    pub(crate) fn new<'a>(
-        handle: Handle,
-        calls: Arc<Connector>,
-        addresses: impl IntoIterator<Item = &'a str>,
-    ) -> Result<Self, Error> {
+    pub(crate) fn new(handle: Handle, calls: Arc<Connector>) -> Result<Self, Error> {
         let changed = *handle.store.users_changed.borrow();
         let known = LoadedUsers {
             // A node without a users database need not wait to read it.
@@ -104,14 +94,19 @@ impl Users {
         Ok(Self {
             numbers: AtomicU64::new(known.version.wrapping_add(1)),
             confirmations: Confirmations::default(),
-            requires_certificates: calls.certificates().is_some_and(|it| it.are_required()),
-            exposed: public_addresses::find(addresses),
             known: watch::Sender::new(Arc::new(known)),
             reading: tokio::sync::Mutex::default(),
             verifier: Verifier::new()?,
             calls,
             handle,
         })
+    }
+
+    /// Whether a client needs a certificate or the secret even if there are no users.
+    fn requires_tls(&self) -> bool {
+        self.calls
+            .certificates()
+            .is_some_and(|it| it.are_required())
     }
 
     fn next_number(&self) -> u64 {
@@ -153,7 +148,7 @@ impl Users {
 
     fn rights_in(&self, known: &LoadedUsers, person: &Principal, database: &str) -> Rights {
         match &known.directory {
-            Some(directory) if directory.is_empty() && !self.requires_certificates => Rights::ALL,
+            Some(directory) if directory.is_empty() && !self.requires_tls() => Rights::ALL,
             Some(_) if self.is_node(known, person) => Rights::ALL,
             Some(directory) => directory.rights(person, database, now()),
             None if *person == Principal::Local => Rights::ALL,

@@ -4,12 +4,14 @@
 //! cluster: a name remains a node's if the operator has listed it, if it is on this node's own certificate, or if a
 //! member presents it at its address.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_consensus::NodeId;
 use ferrolite_users::Principal;
 
 use super::{Caller, LoadedUsers, Users};
+use crate::certificates::Admission;
 
 /// How long a peer waits for a starting node to read its users. The node may need that peer before it can read them.
 const USERS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -39,17 +41,61 @@ impl Users {
         certificates.is_node_name(name, |id| self.handle.address_of(id).is_some())
     }
 
-    /// Why a caller with a server certificate may not connect as the peer `id`, if it may not.
-    pub(crate) async fn peer_refusal(&self, caller: &Caller, id: NodeId) -> Option<String> {
-        if !self.requires_certificates || caller.is_local {
+    /// Whether the caller may add itself as the node at `address`.
+    pub(super) fn may_join(&self, caller: &Caller, address: &str) -> bool {
+        let known = Arc::clone(&self.known.borrow());
+        let is_admitted = match (caller.standing.admission, &known.directory) {
+            (Some(Admission::Secret | Admission::Invitation), _) => true,
+            (Some(Admission::Certificate { is_ours }), Some(users)) => {
+                let name = caller
+                    .standing
+                    .certificate
+                    .as_ref()
+                    .and_then(|it| it.name.as_ref());
+                users.is_empty() || is_ours && name.is_none_or(|it| !users.is_user_name(it))
+            }
+            _ => false,
+        };
+        let certificates = self.calls.certificates().zip(caller.chain.as_ref());
+        is_admitted
+            && certificates.is_some_and(|(certificates, chain)| certificates.covers(chain, address))
+    }
+
+    /// Why a caller may not connect as the peer with this ID and address, if it may not.
+    pub(crate) async fn peer_refusal(
+        &self,
+        caller: &Caller,
+        (id, address): &(NodeId, String),
+    ) -> Option<String> {
+        if caller.is_local
+            || !self
+                .calls
+                .certificates()
+                .is_some_and(|it| it.are_required_of_peers())
+        {
             return None;
         }
+        let refusal = match caller.standing.admission {
+            // It may have joined while this node was away.
+            Some(Admission::Certificate { .. }) if self.may_join(caller, address) => return None,
+            Some(Admission::Certificate { .. }) => {
+                Some("the certificate covers no member's address, and is not in --tls-node-names")
+            }
+            Some(Admission::Removed) => Some("this node was removed from the cluster"),
+            Some(_) => Some("this node has not been admitted yet"),
+            None => (!caller.standing.is_node).then_some("peers must present a node certificate"),
+        };
+        if let Some(refusal) = refusal {
+            return Some(refusal.to_owned());
+        }
+        // Only a name can make a certificate a user's.
+        caller.standing.certificate.as_ref()?;
         let mut users = self.known.subscribe();
         let read = users.wait_for(|known| known.directory.is_some());
         drop(tokio::time::timeout(USERS_TIMEOUT, read).await);
         let (known, person) = (users.borrow().clone(), caller.person());
         if !self.is_node(&known, &person) {
-            self.look_up_certificate(id).await;
+            self.look_up_certificate(*id).await;
         }
         (!self.is_node(&known, &person)).then(|| {
             "the certificate has the name of a user, so it is not a node certificate; if it should be, list the name in --tls-node-names"
@@ -58,12 +104,16 @@ impl Users {
     }
 
     /// Waits until a change of the users disqualifies a connected peer, and returns the reason.
-    pub(crate) async fn peer_disqualified(&self, caller: &Caller, id: NodeId) -> String {
+    pub(crate) async fn peer_disqualified(
+        &self,
+        caller: &Caller,
+        announced: &(NodeId, String),
+    ) -> String {
         let mut users = self.known.subscribe();
         // The users may have changed since the peer was admitted.
         let mut is_due = users.borrow_and_update().directory.is_some();
         loop {
-            if is_due && let Some(reason) = self.peer_refusal(caller, id).await {
+            if is_due && let Some(reason) = self.peer_refusal(caller, announced).await {
                 return reason;
             }
             if users.changed().await.is_err() {

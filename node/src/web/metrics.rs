@@ -173,7 +173,11 @@ fn of_replica(context: &Context, started: SystemTime) -> Vec<Option<Family>> {
     let sizes = databases(handle).into_iter();
     let sizes = sizes.map(|(name, bytes)| sample(&[("database", &name)], float(bytes)));
     let build = sample(&[("version", &env!("CARGO_PKG_VERSION"))], 1.0);
-    let expiry = context.certificates.as_ref().map(|it| seconds(it.expiry()));
+    let expiry = context
+        .certificates
+        .as_ref()
+        .and_then(|it| it.expiry())
+        .map(seconds);
     vec![
         gauge("ferrolite_unhealthy", handle.vitals.fault().is_some())
             .help("1 if the disk of this node fails or hangs, or its threads make no progress."),

@@ -155,7 +155,7 @@ impl History {
                 .into_iter()
                 .map(|(open, _)| open)
                 .collect(),
-            certificate_seconds: certificates.map(|known| left(known.expiry())),
+            certificate_seconds: certificates.and_then(|known| known.expiry()).map(left),
             backup_seconds: counters
                 .copied_at()
                 .map(|at| at.elapsed().unwrap_or_default().as_secs()),

@@ -91,6 +91,9 @@ fn move_after_subcommand(
     let mut command = program;
     while command.has_subcommands() {
         let Some(word) = words.next() else {
+            if !command.is_subcommand_required_set() {
+                break;
+            }
             // Drop the options, so that clap reports the missing subcommand and not a misplaced option.
             return ordered;
         };
@@ -201,6 +204,7 @@ mod tests {
             ("drop -d -y", "drop -d -y"),
             ("shell a -- -d b", "shell a -- -d b"),
             ("version", "--version"),
+            ("--servers a:1 settings", "settings --servers a:1"),
             // A value may look like a command.
             ("--user status status", "status --user status"),
             ("--yes drop shop", "drop --yes shop"),

@@ -25,6 +25,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 #[command(after_help = "\
 Examples:
   ferrolite cluster list --servers db1:9001
+  ferrolite cluster invite --minutes 10
   ferrolite cluster add 4 db4:9001 --role voter
   ferrolite cluster assign 4 standby
   ferrolite cluster transfer db2:9001
@@ -129,6 +130,9 @@ pub enum ClusterCommand {
         #[command(flatten)]
         common: Common,
     },
+    /// The commands for clusters with TLS.
+    #[command(flatten)]
+    Trust(crate::trust::TrustCommand),
     /// Declare that this cluster replaces another one, so that running clients and proxies move to it
     SuccessorOf {
         /// ID of the old cluster, from `recover`, `restore --list` or the error of a client
@@ -183,6 +187,7 @@ impl ClusterCommand {
             | Self::Describe { common, .. }
             | Self::Weight { common, .. }
             | Self::SuccessorOf { common, .. } => common,
+            Self::Trust(command) => command.common(),
         }
     }
 }
@@ -204,6 +209,7 @@ async fn execute(command: ClusterCommand) -> Result<()> {
     let report = match command {
         // Already handled above.
         ClusterCommand::List { .. } => nodes_report(&client).await?,
+        ClusterCommand::Trust(command) => return command.execute(&client).await,
         ClusterCommand::Leader { .. } => {
             let leader = leader(&client).await?;
             let mut report = Report::new(&["id", "address"]);

@@ -33,6 +33,7 @@ mod statements;
 mod status;
 mod sys;
 mod transfer;
+mod trust;
 mod users;
 
 use std::pin::Pin;

@@ -59,12 +59,21 @@ pub struct Access {
     )]
     pub tls_key: Option<PathBuf>,
     /// User to authenticate as; the password is read from FERROLITE_PASSWORD or prompted for. Not needed with
-    /// FERROLITE_TOKEN
+    /// a token, a client string or the cluster secret in FERROLITE_TOKEN
     #[arg(long, env = "FERROLITE_USER", value_name = "NAME")]
     pub user: Option<String>,
 }
 
 impl Access {
+    /// Returns the token, client string or cluster secret from the environment.
+    #[must_use]
+    pub fn token(&self) -> Option<String> {
+        let token = std::env::var(TOKEN)
+            .ok()
+            .filter(|token| !token.is_empty())?;
+        Some(token.trim_start_matches('\u{feff}').trim().to_owned())
+    }
+
     /// Returns a client builder with these TLS and login settings.
     ///
     /// # Errors
@@ -83,9 +92,9 @@ impl Access {
             _ => {}
         }
         let secret = |name| std::env::var(name).ok().filter(|secret| !secret.is_empty());
-        match (&self.user, secret(PASSWORD), secret(TOKEN)) {
+        match (&self.user, secret(PASSWORD), self.token()) {
             (Some(name), Some(password), _) => Ok(builder.user(name, password)),
-            (_, _, Some(token)) => Ok(builder.token(token.trim_start_matches('\u{feff}').trim())),
+            (_, _, Some(token)) => Ok(builder.token(token)),
             (Some(name), None, None) if std::io::stdin().is_terminal() => {
                 // Some commands connect more than once.
                 static TYPED: OnceLock<String> = OnceLock::new();

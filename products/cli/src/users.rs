@@ -24,13 +24,13 @@ use crate::report::{Report, ReportFormat};
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  ferrolite user add root --admin
+  ferrolite user add root --admin --token
   ferrolite user add app --write shop --read prices
   ferrolite user grant app read news
   ferrolite user revoke app news
   ferrolite user token app --name backup --days 90
 
-Authentication is disabled until the first user is added. The first user must be an administrator.
+The first user must be an administrator. Until it is added, every client that the nodes accept has full access.
 
 Passwords are prompted for, or read from standard input, one per line.")]
 pub struct UserArgs {
@@ -58,6 +58,9 @@ pub enum UserCommand {
         /// Set no password; the user authenticates with a client certificate or a token
         #[arg(long)]
         no_password: bool,
+        /// Print a token for the user, and set no password
+        #[arg(long)]
+        token: bool,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
@@ -103,7 +106,7 @@ pub enum UserCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Create an access token for a user; the token is shown only once
+    /// Create an access token for a user, which is shown only once. In a cluster with a secret, it is a client string
     Token {
         /// User name
         name: String,
@@ -113,6 +116,9 @@ pub enum UserCommand {
         /// Validity, in days [default: no expiry]
         #[arg(long)]
         days: Option<u32>,
+        /// Write cert.pem, key.pem and ca.pem to this directory instead, for a client that can only present a certificate
+        #[arg(long, value_name = "DIR", conflicts_with = "revoke")]
+        certificate: Option<PathBuf>,
         /// Revoke the user's tokens with the label given by --name
         #[arg(long, conflicts_with = "days")]
         revoke: bool,
@@ -238,7 +244,7 @@ async fn list(users: &Users) -> ferrolite_client::Result<Report> {
     let keys = users.keys().await?;
     if rows.is_empty() && keys.is_empty() {
         eprintln!(
-            "there are no users: every client has full access, unless the nodes require client certificates"
+            "there are no users: every client has full access, unless the nodes require the cluster secret or client certificates"
         );
     }
     for key in &keys {

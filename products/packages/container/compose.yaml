@@ -1,9 +1,10 @@
 # A three-node cluster on one machine, for evaluation:
 #
+#   export FERROLITE_SECRET=ferrolite-secret-$(openssl rand -hex 32)
 #   docker compose -f products/packages/container/compose.yaml up --build --detach
 #   docker compose -f products/packages/container/compose.yaml exec node1 ferrolite shell --servers node1:9001,node2:9001,node3:9001
 #
-# HTTP clients on the host connect to 127.0.0.1, ports 9001 to 9003. dqlite clients must run in the Compose network, because the nodes
+# HTTPS clients on the host connect to 127.0.0.1, ports 9001 to 9003. dqlite clients must run in the Compose network, because the nodes
 # advertise their container names.
 name: ferrolite
 
@@ -13,6 +14,10 @@ x-peers: &peers "--join=node1:9001,node2:9001,node3:9001"
 x-node: &node
   image: ferrolite
   restart: unless-stopped
+  environment:
+    FERROLITE_SECRET: &secret "${FERROLITE_SECRET:?set it to the output of ferrolite secret}"
+    # For client commands in the container. It gives them all rights until there are users.
+    FERROLITE_TOKEN: *secret
   # Allows time to transfer leadership and write the database files.
   stop_grace_period: 1m
   healthcheck:

@@ -1,5 +1,6 @@
 # A three-node cluster with one volume per node. Push the image to your registry, set `image` below, then run:
 #
+#   kubectl create secret generic ferrolite --from-literal=secret=ferrolite-secret-$(openssl rand -hex 32)
 #   kubectl apply -f ferrolite.yaml
 #   kubectl exec -it ferrolite-1 -- ferrolite shell --servers ferrolite-1.ferrolite:9001
 #
@@ -103,6 +104,14 @@ spec:
             - --listen=0.0.0.0:9001
             - --data-dir=/data
           env:
+            - name: FERROLITE_SECRET
+              valueFrom: &secret
+                secretKeyRef:
+                  name: ferrolite
+                  key: secret
+            # For client commands in the pod. It gives them all rights until there are users.
+            - name: FERROLITE_TOKEN
+              valueFrom: *secret
             - name: POD
               valueFrom:
                 fieldRef:
@@ -118,7 +127,7 @@ spec:
           ports:
             - name: ferrolite
               containerPort: 9001
-          # Ready: the node knows a leader and has the cluster's data. The probes also work when the node requires TLS.
+          # Ready: the node knows a leader and has the cluster's data. The probes need no TLS.
           readinessProbe:
             httpGet:
               path: /readyz

@@ -3,6 +3,7 @@
 `manifests` starts it in namespaces of its own, in which it makes a network with a place for each node.
 """
 
+import os
 import pathlib
 import re
 import subprocess
@@ -19,12 +20,14 @@ PROGRAM = sys.argv[1]
 PACKAGES = pathlib.Path(__file__).resolve().parent.parent
 # Longer than anything here takes on a busy machine.
 PATIENCE = 120
+SECRET = f"ferrolite-secret-{os.urandom(32).hex()}"
 
 
 class Node:
     """A container: it is started again whenever it ends, until it is stopped for good."""
 
-    def __init__(self, number, arguments, folders, names, folder):
+    def __init__(self, number, arguments, folders, names, folder, variables):
+        self.variables = [f"{name}={value}" for name, value in variables.items()]
         self.address = f"10.0.0.{number}"
         self.names = names
         self.place = f"node{number}"
@@ -52,7 +55,7 @@ class Node:
                 self.process.wait()
 
     def command(self, *words):
-        return ["ip", "netns", "exec", self.place, *words]
+        return ["ip", "netns", "exec", self.place, "env", *self.variables, *words]
 
     def stop(self):
         self.stopped = True
@@ -87,7 +90,7 @@ def compose(folder):
     nodes = []
     for number, (name, service) in enumerate(services.items(), 1):
         (data := folder / name).mkdir()
-        nodes.append(Node(number, service["command"], {"/data": data}, [name], folder))
+        nodes.append(Node(number, service["command"], {"/data": data}, [name], folder, dict.fromkeys(service["environment"], SECRET)))
     return nodes, service["healthcheck"]["test"][1:], "/livez", "/readyz"
 
 
@@ -109,15 +112,26 @@ def kubernetes(folder):
             "metadata.namespace": "default",
             "metadata.labels['apps.kubernetes.io/pod-index']": str(number),
         }
-        variables = {each["name"]: fields[each["valueFrom"]["fieldRef"]["fieldPath"]] for each in container["env"]}
+        sources = {each["name"]: each["valueFrom"] for each in container["env"]}
+        variables = {name: SECRET if "secretKeyRef" in it else fields[it["fieldRef"]["fieldPath"]] for name, it in sources.items()}
         arguments = [re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], word) for word in container["args"]]
         (data := folder / pod).mkdir()
         folders = {"/data": data, "/etc/ferrolite": settings}
         names = [f"{pod}.{spec['serviceName']}", f"{pod}.{spec['serviceName']}.default.svc"]
-        nodes.append(Node(number, arguments, folders, names, folder))
+        nodes.append(Node(number, arguments, folders, names, folder, variables))
     probe = {kind: container[kind]["httpGet"]["path"] for kind in ("livenessProbe", "readinessProbe")}
     status = ["ferrolite", "status", "--servers", f"{nodes[0].names[0]}:9001"]
     return nodes, status, probe["livenessProbe"], probe["readinessProbe"]
+
+
+def manual(folder):
+    """The commands of the security page: the first node generates the secret, and the others get a copy."""
+    nodes = []
+    for number in 1, 2, 3:
+        how = ["--bootstrap"] if number == 1 else ["--join", "db1:9001", "--secret-file", f"{folder}/1/secret"]
+        arguments = ["serve", "--address", f"db{number}:9001", "--data-dir", f"{folder}/{number}", *how]
+        nodes.append(Node(number, arguments, {}, [f"db{number}"], folder, {}))
+    return nodes, ["ferrolite", "status", "--servers", "db1:9001"], "/livez", "/readyz"
 
 
 def scenario(title, describe):
@@ -129,6 +143,10 @@ def scenario(title, describe):
         run("mount", "--bind", str(hosts), "/etc/hosts")
         for node in nodes:
             node.start()
+            if not node.variables:
+                generated = folder / "1" / "secret"
+                check(f"{title}: {node.place} has a secret", lambda file=generated: file.exists() and file.read_text())
+                node.variables = [f"FERROLITE_TOKEN={generated.read_text().strip()}"]
 
         def succeeds(node, *words):
             return subprocess.run(node.command(PROGRAM, *words), capture_output=True).returncode == 0
@@ -145,6 +163,7 @@ def scenario(title, describe):
             check(f"{title}: all get ready", lambda: all(node.answers(ready) for node in nodes)),
             check(f"{title}: they are one cluster, in which all vote", all_vote),
             check(f"{title}: which takes SQL", lambda: succeeds(nodes[1], "shell", *servers, "app", "CREATE TABLE IF NOT EXISTS t(x)")),
+            check(f"{title}: but not from a stranger", lambda: not nodes[1].answers("/app/db/query?q=SELECT+1")),
         ]
         nodes[0].stop()
         held += [
@@ -167,3 +186,4 @@ for device in "lo", "bridge":
     run("ip", "link", "set", device, "up")
 scenario("Compose", compose)
 scenario("Kubernetes", kubernetes)
+scenario("Manual", manual)

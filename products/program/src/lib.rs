@@ -47,6 +47,9 @@ enum Command {
     Playground(commands::playground::PlaygroundArgs),
     /// Run a node
     Serve(Box<commands::serve::ServeArgs>),
+    /// Print a new cluster secret
+    #[command(after_help = "Examples:\n  ferrolite secret > secret")]
+    Secret,
     /// Give HTTP and WebSocket clients one URL that follows the leader
     #[cfg(feature = "shell")]
     Proxy(commands::proxy::ProxyArgs),
@@ -115,6 +118,7 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
             #[cfg(feature = "shell")]
             Command::Playground(args) => commands::playground::run(args).await,
             Command::Serve(args) => commands::serve::run(*args).await,
+            Command::Secret => commands::serve::print_secret(),
             #[cfg(feature = "shell")]
             Command::Proxy(args) => commands::proxy::run(args).await,
             #[cfg(feature = "shell")]

@@ -18,7 +18,8 @@ use crate::wait::wait;
 /// The attributes of a `ferrolite._settings.NodeSettings`.
 #[derive(FromPyObject)]
 struct NodeSettings {
-    id: u64,
+    id: Option<u64>,
+    secret: Option<String>,
     address: String,
     directory: PathBuf,
     /// Whether the node has no network address.
@@ -82,6 +83,8 @@ pub(crate) struct Node {
     /// `None` once it is closed. The lock is only held briefly, and with the GIL.
     node: Local<Mutex<Option<ferrolite_node::Node>>>,
     #[pyo3(get)]
+    id: u64,
+    #[pyo3(get)]
     address: String,
 }
 
@@ -99,8 +102,14 @@ impl Node {
         if settings.is_alone {
             py.detach(|| refuse_member(&settings.directory))?;
         }
-        let builder =
-            ferrolite_node::Node::builder(settings.id, settings.address, settings.directory);
+        let builder = match settings.id {
+            Some(id) => ferrolite_node::Node::builder(id, settings.address, settings.directory),
+            None => ferrolite_node::Node::at(settings.address, settings.directory),
+        };
+        let builder = settings
+            .secret
+            .into_iter()
+            .fold(builder, ferrolite_node::NodeBuilder::secret);
         let configured = py.detach(|| ferrolite::configure_embedded(builder, settings.options));
         let mut builder = configured.map_err(failure)?.join(settings.join);
         if let Some(peers) = settings.peers {
@@ -123,6 +132,7 @@ impl Node {
         }
         let node = py.detach(|| builder.launch()).map_err(failure)?;
         Ok(Self {
+            id: node.id(),
             address: node.address().to_owned(),
             node: Local::new(Mutex::new(Some(node))),
         })

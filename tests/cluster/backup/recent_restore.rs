@@ -97,7 +97,11 @@ async fn a_backup_that_does_not_catch_up_is_refused() {
 
     let elsewhere = cluster.root().join("elsewhere");
     for (options, wait, reason) in [
-        (&[][..], "1s", "the leader runs without --backup"),
+        (
+            &["--no-backup"][..],
+            "1s",
+            "the leader runs without --backup",
+        ),
         (
             &["--backup", elsewhere.to_str().unwrap()],
             "1m",

@@ -9,10 +9,10 @@ use super::{get, metric, run, sql, status};
 use crate::harness::{Cluster, eventually, exchange, text};
 
 /// The options of `serve` that may differ between nodes. Every other one must be a setting of the cluster, or concern TLS.
-const OF_A_NODE: &str = "help config id address data-dir bootstrap join non-voter listen http log-level slow-statement-ms \
+const OF_A_NODE: &str = "help version config id address data-dir bootstrap join non-voter listen http log-level slow-statement-ms \
     encryption-key-file encryption-key-command encryption-cipher failure-domain weight yield-leadership \
     memory-mib cache-mib max-open-databases stale-idle-ms log-mib min-free-mib changes-mib changes-hours \
-    change-setting no-backup backup-plaintext no-read-lease no-tls";
+    change-setting no-backup backup-plaintext no-read-lease no-tls secret-file insecure";
 
 /// Each setting with a value other than its default, and whether a node inherits it. These can be combined.
 const SETTINGS: [(&str, bool); 23] = [
@@ -180,11 +180,10 @@ async fn drop_each(settings: &[(&str, bool)]) {
                 .filter(|it| keep(name_of(it))),
         )
     };
-    let first = cluster.add(1).address.clone();
-    cluster
-        .node(1)
-        .start(&[only(&|_| true), vec!["--bootstrap"]].concat())
-        .await;
+    let mut node = cluster.make(1);
+    let first = node.address.clone();
+    node.arguments.clone_from(&all);
+    cluster.start(node).await.unwrap();
     let join = vec!["--join", &first];
     for id in [2, 3] {
         cluster

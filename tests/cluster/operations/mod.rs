@@ -11,4 +11,5 @@ mod overload;
 mod settings;
 mod shutdown;
 mod statements;
+mod trust;
 mod versions;

@@ -52,6 +52,7 @@ impl Site {
             };
             let mut node = Node::new(id, network::address(id), disk.data(), root, program);
             node.arguments = ARGUMENTS.map(str::to_owned).to_vec();
+            node.arguments.push("--insecure".to_owned());
             disks.push(disk);
             cluster.start(node).await?;
         }

@@ -38,8 +38,10 @@ impl Cluster {
     /// Returns an error if the node does not start.
     pub async fn start(&mut self, node: Node) -> Result<()> {
         let servers = self.addresses().join(",");
-        let node = self.add(node);
+        let (own, node) = (node.address.clone(), self.add(node));
         match servers.is_empty() {
+            // On a network address, a node admits no others with `--bootstrap` alone.
+            true if !own.starts_with("127.") => node.spawn(&["--bootstrap", "--join", &own])?,
             true => node.spawn(&["--bootstrap"])?,
             false => node.spawn(&["--join", &servers])?,
         }

@@ -20,6 +20,12 @@ impl Encryption {
     }
 }
 
+pub(super) fn of_string(_: &str) -> Result<Arc<ClientCredentials>> {
+    Err(crate::Error::Misuse(
+        "a client string or a cluster secret requires the feature `tls`",
+    ))
+}
+
 pub(crate) fn secure_socket(
     _: TcpStream,
     credentials: &ClientCredentials,

@@ -21,6 +21,7 @@ pub(crate) enum Encryption {
     TrustedPem(Vec<u8>),
     /// Mutual TLS. The optional file lists revoked certificates.
     Own(CertificateSource, Option<PathBuf>),
+    Loaded(Arc<ClientCredentials>),
 }
 
 impl Encryption {
@@ -28,12 +29,19 @@ impl Encryption {
     pub(crate) fn credentials(&self) -> Result<Option<Arc<ClientCredentials>>> {
         let credentials = match self {
             Self::None => return Ok(None),
+            Self::Loaded(credentials) => return Ok(Some(Arc::clone(credentials))),
             Self::Trusted(file) => ClientCredentials::without_certificate(file.clone()),
             Self::TrustedPem(text) => ClientCredentials::trusting_pem(text),
             Self::Own(source, revoked) => ClientCredentials::load(source.clone(), revoked.clone()),
         };
         Ok(Some(Arc::new(credentials.map_err(Error::Certificates)?)))
     }
+}
+
+pub(super) fn of_string(text: &str) -> Result<Arc<ClientCredentials>> {
+    Ok(Arc::new(
+        ClientCredentials::of_string(text, true).map_err(Error::Certificates)?,
+    ))
 }
 
 /// Wraps a stream to the server at `address` for TLS.
@@ -50,6 +58,13 @@ pub(crate) fn secure_socket(
 }
 
 impl Builder {
+    /// Uses the credentials of a node. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn tls_credentials(mut self, credentials: Arc<ClientCredentials>) -> Self {
+        self.access.encryption = Encryption::Loaded(credentials);
+        self
+    }
+
     /// Enables TLS and trusts servers whose certificates are in this PEM file or signed by a certificate in it. Without
     /// this or [`certificates`](Self::certificates), connections are in plaintext.
     pub fn trusted(mut self, file: impl Into<PathBuf>) -> Self {

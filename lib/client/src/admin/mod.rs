@@ -5,6 +5,7 @@
 
 #[cfg(feature = "serde")]
 pub(crate) mod status;
+mod trust;
 #[cfg(feature = "users")]
 pub mod users;
 

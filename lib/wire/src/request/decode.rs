@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{
     CHANGES_FROM_FIRST, CHANGES_FROM_POSITION, CHANGES_UNTIL_NOW, CHANGES_WITH_USERS, ChangesFrom,
     DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, MAX_NAMES, MEMBERSHIP_FORCE,
-    Request, STATUS_STATEMENTS, Secret, kind,
+    Request, STATUS_STATEMENTS, Secret, TrustAction, kind,
 };
 use crate::changes::{History, Position};
 use crate::field::Reader;
@@ -176,6 +176,20 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
                     index: r.u64("an index")?,
                 },
                 token: u128::from(r.u64("a token")?) | u128::from(r.u64("a token")?) << 64,
+            },
+        },
+        kind::TRUST => Request::Trust {
+            action: match (r.u64("an action")?, r.u64("a number")?, r.text()?) {
+                (0, ..) => TrustAction::ClientPrefix,
+                (1, ..) => TrustAction::Authority,
+                (2, ..) => TrustAction::Configuration,
+                (3, seconds, _) => TrustAction::Invite { seconds },
+                (4, flag, text) => TrustAction::Rotate {
+                    secret: Secret(text),
+                    with_authority: flag != 0,
+                },
+                (5, ..) => TrustAction::ForgetRevocations,
+                _ => return Err(WireError::UnknownRequest(kind::TRUST)),
             },
         },
         kind::SUCCEED => Request::Succeed {

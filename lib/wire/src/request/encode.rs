@@ -5,7 +5,7 @@ use bytes::BytesMut;
 use super::{
     CHANGES_FROM_FIRST, CHANGES_FROM_POSITION, CHANGES_UNTIL_NOW, CHANGES_WITH_USERS, ChangesFrom,
     DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, MEMBERSHIP_FORCE, Request,
-    STATUS_STATEMENTS, kind,
+    STATUS_STATEMENTS, TrustAction, kind,
 };
 use crate::changes::{History, Position};
 use crate::field::{put_blob, put_message, put_text, put_texts, put_u32, put_u64, put_words};
@@ -82,6 +82,7 @@ impl Request {
             Self::Run { .. } => (kind::RUN, "RUN"),
             Self::Settings { .. } => (kind::SETTINGS, "SETTINGS"),
             Self::Resolve { .. } => (kind::RESOLVE, "RESOLVE"),
+            Self::Trust { .. } => (kind::TRUST, "TRUST"),
             Self::Succeed { .. } => (kind::SUCCEED, "SUCCEED"),
         }
     }
@@ -119,6 +120,21 @@ impl Request {
                 put_text(out, name)?;
                 put_u64(out, value.is_some().into());
                 value.iter().try_for_each(|value| put_text(out, value))?;
+            }
+            Self::Trust { action } => {
+                let (code, number, text) = match action {
+                    TrustAction::ClientPrefix => (0, 0, ""),
+                    TrustAction::Authority => (1, 0, ""),
+                    TrustAction::Configuration => (2, 0, ""),
+                    TrustAction::Invite { seconds } => (3, *seconds, ""),
+                    TrustAction::Rotate {
+                        secret,
+                        with_authority,
+                    } => (4, u64::from(*with_authority), &*secret.0),
+                    TrustAction::ForgetRevocations => (5, 0, ""),
+                };
+                put_words(out, &[code, number]);
+                put_text(out, text)?;
             }
             Self::Statements => put_u64(out, STATUS_STATEMENTS),
             Self::StaleDatabases => put_u64(out, DATABASES_STALE),

@@ -127,6 +127,25 @@ fn request() -> impl Strategy<Value = Request> {
             .prop_map(|(name, value)| Request::Settings { name, value }),
         feed(),
         Just(Request::ExportPosition),
+        (0..6_usize, any::<(u64, bool)>(), text()).prop_map(
+            |(nth, (seconds, with_authority), text)| {
+                use ferrolite_wire::TrustAction::*;
+                let rotate = Rotate {
+                    secret: ferrolite_wire::Secret(text),
+                    with_authority,
+                };
+                let action = [
+                    ClientPrefix,
+                    Authority,
+                    Configuration,
+                    Invite { seconds },
+                    rotate,
+                    ForgetRevocations,
+                ][nth]
+                    .clone();
+                Request::Trust { action }
+            }
+        ),
         any::<(u64, bool)>().prop_map(|(predecessor, is_declared)| Request::Succeed {
             predecessor,
             is_declared

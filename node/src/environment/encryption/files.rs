@@ -24,6 +24,7 @@ const FILES: &[&str] = &[
     "settings",
     "spare",
     "terms",
+    "trust",
     "upgraded",
     "fenced",
     "superblock",

@@ -51,6 +51,7 @@ pub(super) fn restore(handle: &Handle, record: &Record) {
 pub(super) struct Spare {
     pub(super) handle: Handle,
     pub(super) users: Arc<Users>,
+    pub(super) certificates: Option<Arc<crate::certificates::Certificates>>,
     pub(super) addresses: Arc<Addresses>,
     /// Further addresses at which members may be found.
     pub(super) servers: Vec<String>,
@@ -154,6 +155,9 @@ impl Spare {
         };
         let (id, term) = (following.id, following.term);
         let members = following.members.clone();
+        if let Some(certificates) = &self.certificates {
+            certificates.note_listed(&members);
+        }
         let role = members.member(self.handle.id).map(|own| own.role);
         let is_unlisted = role.is_none() || self.is_replaced(&following).await;
         self.handle

@@ -29,6 +29,8 @@ struct Status {
     serves: bool,
     leader: Option<ReportedLeader>,
     cluster: Option<String>,
+    /// Absent unless this node is logged in.
+    cluster_version: Option<u32>,
 }
 
 #[derive(Deserialize)]
@@ -85,13 +87,19 @@ async fn ask(mut connection: ferrolite_client::Node) -> Option<Answer> {
         let leader = status.leader.filter(|it| it.id != 0);
         return leader.map(|it| Answer::Follower(it.address));
     }
-    let members = connection.cluster().await.ok()?.into_iter();
-    let members = members.map(|it| Member::new(it.id, consensus_role(it.role), it.address));
+    let members = if status.cluster_version > Some(Configuration::FIRST_CLUSTER_VERSION) {
+        let bytes: Vec<u8> = serde_json::from_str(&connection.configuration().await.ok()?).ok()?;
+        Configuration::decode(&bytes).ok()?
+    } else {
+        let members = connection.cluster().await.ok()?.into_iter();
+        let members = members.map(|it| Member::new(it.id, consensus_role(it.role), it.address));
+        Configuration::in_join_order(members.collect()).ok()?
+    };
     let cluster = status.cluster.as_deref();
     Some(Answer::Leader(Box::new(Leader {
         id: status.id,
         term: status.term,
-        members: Configuration::in_join_order(members.collect()).ok()?,
+        members,
         cluster: cluster.and_then(|id| ClusterId::from_str_radix(id, 16).ok()),
         connection,
     })))

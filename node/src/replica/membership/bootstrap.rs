@@ -63,14 +63,13 @@ impl Replica {
 
     /// See the [module](self).
     pub(in crate::replica) fn is_new_cluster(&self) -> bool {
-        let is_alone = self.raft.configuration_index() == 1
-            && self
-                .raft
-                .configuration()
-                .is_some_and(|all| all.members().len() == 1);
-        // Without a transaction, each term has a single entry.
+        let all = &self.files.configurations;
+        let is_alone = all.first().is_some_and(|(index, _)| *index == 1)
+            && all.iter().all(|(_, it)| it.members().len() == 1);
+        // Without a transaction, each term has a single entry, apart from changes of records.
         let is_empty = || {
-            self.raft.first_index() == 1 && self.raft.last_index() == self.raft.metrics().term_runs
+            self.raft.first_index() == 1
+                && self.raft.last_index() + 1 == self.raft.metrics().term_runs + all.len() as u64
         };
         is_alone && (self.bootstrap.done_at.is_some() || self.bootstrap.is_allowed && is_empty())
     }

@@ -363,6 +363,7 @@ async fn administration_transfers_and_reads_from_any_node() {
             };
             answered(db.add(1, &db.servers()[0]).await)?;
             answered(db.assign(1, Role::Voter).await)?;
+            answered(db.set_successor_of(1, true).await)?;
             answered(db.remove(2).await)?;
             answered(db.force_assign(1, Role::Voter).await)?;
             answered(db.force_remove(2).await)?;

@@ -133,6 +133,12 @@ async fn internal_databases_are_for_administrators() {
             .servers([node.address()])
     };
     assert!(anonymous().token(FOREIGN).connect().await.is_err());
+    for (audience, accepted, refused) in [("mail", FOREIGN, OURS), ("db", OURS, FOREIGN)] {
+        let changed = admin.change_setting("jwt-audience", Some(audience)).await;
+        changed.unwrap();
+        anonymous().token(accepted).connect().await.unwrap();
+        assert!(anonymous().token(refused).connect().await.is_err());
+    }
     let (bearer, writer) = (
         anonymous().token(OURS).connect().await.unwrap(),
         issuer.client(),

@@ -65,7 +65,7 @@ pub async fn http(files: &Certificates, node: &Node, path: &str, headers: &str) 
 }
 
 /// Connects as the peer `id`. Returns the connection, or the reason for its rejection.
-async fn greet(files: &Certificates, node: &Node, id: u64) -> Result<Socket, String> {
+pub async fn greet(files: &Certificates, node: &Node, id: u64) -> Result<Socket, String> {
     let socket = open(files, node).await;
     let mut message = BytesMut::from(&Version::One.encode()[..]);
     let address = "127.0.0.1:1".to_owned();
@@ -284,4 +284,78 @@ async fn revocation_ends_connections() {
     );
     second.stop().await;
     first.stop().await;
+}
+
+/// The CA signs for other services too. Their certificates cover no member's address.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_certificate_of_another_service_is_no_node() {
+    let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
+    let (own, wiki) = (
+        issuer.server("db-1"),
+        issuer.issue(&["wiki.example"], Purpose::Node, YEAR),
+    );
+    let first = start(&node(1, root.path()).certificates(own.clone()).bootstrap()).await;
+    let admin = client(&own, &first, "shop").await;
+    add_users(&admin, &[("root", "admin", "*")]).await;
+    let stranger = client(&wiki, &first, "shop").await;
+    assert_unauthorized(&stranger).await;
+    stranger.add(7, "127.0.0.1:1").await.unwrap_err();
+    assert!(
+        greet(&wiki, &first, 7)
+            .await
+            .unwrap_err()
+            .contains("covers no member's address")
+    );
+    assert_eq!(admin.cluster().await.unwrap().len(), 1);
+}
+
+/// A node that was started without the revocation file rejects what the leader has revoked.
+#[tokio::test(flavor = "multi_thread")]
+async fn revocations_are_replicated_until_they_are_forgotten() {
+    let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
+    let (own, stolen, file) = (
+        issuer.server("db"),
+        issuer.client(),
+        root.path().join("revoked.pem"),
+    );
+    std::fs::copy(&stolen.certificate, &file).unwrap();
+    let mut options = ferrolite_node::Options::default();
+    options.revoked_certificates = Some(file.clone());
+    let first = start(
+        &node(1, root.path())
+            .certificates(own.clone())
+            .options(options)
+            .bootstrap(),
+    )
+    .await;
+    let second = start(
+        &node(2, root.path())
+            .certificates(own.clone())
+            .join([first.address()]),
+    )
+    .await;
+    let status = async || {
+        Client::builder()
+            .certificates(stolen.clone())
+            .node(second.address())
+            .await?
+            .status()
+            .await
+    };
+    eventually("it is revoked", async || {
+        status()
+            .await
+            .err()
+            .filter(|it| it.to_string().contains("revoked"))
+    })
+    .await;
+    std::fs::write(&file, "").unwrap();
+    first.reload_certificates();
+    status().await.unwrap_err();
+    client(&own, &first, "shop")
+        .await
+        .forget_revocations()
+        .await
+        .unwrap();
+    eventually("it is accepted", async || status().await.ok()).await;
 }

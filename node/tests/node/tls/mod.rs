@@ -3,6 +3,7 @@
 mod disclosure;
 mod identity;
 mod memory;
+mod secret;
 
 use std::fs;
 use std::io::{Read, Write};

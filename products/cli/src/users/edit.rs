@@ -32,12 +32,13 @@ pub(super) async fn apply(client: &Client, command: UserCommand) -> Result<Summa
             read,
             write,
             no_password,
+            token,
             ..
         } => {
             summary.notes =
                 permissions::missing_databases(client, &[&read[..], &write].concat()).await?;
             let mut user = NewUser::new(&name);
-            if !no_password {
+            if !no_password && !token {
                 user = user.password(password_prompt::ask(name.clone()).await?);
             }
             for (level, databases) in [(Level::Read, read), (Level::Write, write)] {
@@ -46,7 +47,19 @@ pub(super) async fn apply(client: &Client, command: UserCommand) -> Result<Summa
                 }
             }
             let user = if admin { user.admin() } else { user };
-            users.add(user).await.map_err(failed)?;
+            match token {
+                true => {
+                    summary.token = Some(
+                        users
+                            .add_with_token(user)
+                            .await
+                            .map_err(failed)?
+                            .as_str()
+                            .to_owned(),
+                    )
+                }
+                false => users.add(user).await.map_err(failed)?,
+            }
             format!("user {name} added")
         }
         UserCommand::Passwd { name, .. } => {
@@ -79,6 +92,32 @@ pub(super) async fn apply(client: &Client, command: UserCommand) -> Result<Summa
         } => {
             let revoked = users.revoke_tokens(&name, &label).await.map_err(failed)?;
             format!("{revoked} tokens of {name} revoked")
+        }
+        UserCommand::Token {
+            name,
+            label,
+            days,
+            certificate: Some(directory),
+            ..
+        } => {
+            let cannot_write = || Error::file("cannot write to", &directory);
+            crate::private::create_dir_all(&directory).map_err(cannot_write())?;
+            let issued = users.create_certificate(&name, &label, days.map(|days| DAY * days));
+            let issued = issued.await.map_err(failed)?;
+            for (file, text) in [
+                ("key.pem", issued.key),
+                ("cert.pem", issued.certificate),
+                ("ca.pem", issued.authority),
+            ] {
+                let file = crate::private::file()
+                    .write(true)
+                    .create(true)
+                    .truncate(true)
+                    .open(directory.join(file));
+                file.and_then(|mut it| std::io::Write::write_all(&mut it, text.as_bytes()))
+                    .map_err(cannot_write())?;
+            }
+            format!("certificate created for {name} in {}", directory.display())
         }
         UserCommand::Token {
             name, label, days, ..

@@ -1,7 +1,7 @@
 //! The options of `ferrolite serve` that identify a node and its cluster.
 //!
 //! Without `--id`, `--join` and `--config`, the node is a single local node and everything has a default. With any of them,
-//! nothing has: an incomplete configuration must not start an empty cluster.
+//! only the ID has: an incomplete configuration must not start an empty cluster.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -17,11 +17,11 @@ const DEFAULT_ADDRESS: &str = "127.0.0.1:9001";
 const DEFAULT_DIRECTORY: &str = "ferrolite-data";
 
 /// The options that a member of a cluster must set.
-pub(super) const REQUIRED: [&str; 3] = ["id", "address", "data_dir"];
+pub(super) const REQUIRED: [&str; 2] = ["address", "data_dir"];
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct Identity {
-    /// Node ID: a positive integer that is unique in the cluster [default: 1 for a single node]
+    /// Node ID: a positive integer that is unique in the cluster [default: that of the data directory, 1 for a first node, or random]
     #[arg(long, requires_all = ["address", "data_dir"], value_parser = clap::value_parser!(u64).range(1..))]
     id: Option<u64>,
     /// Address at which clients and other nodes reach this node; port 0 selects a free port [default: 127.0.0.1:9001 for
@@ -35,9 +35,9 @@ pub(super) struct Identity {
     /// none either; the bootstrapping node with the lowest ID creates it
     #[arg(long)]
     bootstrap: bool,
-    /// Join the cluster of any of these nodes. If the cluster has users and no node certificates, set an
+    /// Join the cluster of any of these nodes, or that of an invitation. If the cluster has users but no TLS, set an
     /// administrator's FERROLITE_USER and FERROLITE_PASSWORD, or FERROLITE_TOKEN
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', requires_all = REQUIRED, value_parser = super::address)]
+    #[arg(long, value_name = "HOST:PORT,…|INVITATION", value_delimiter = ',', requires_all = REQUIRED, value_parser = super::address)]
     join: Vec<String>,
     /// Join as a permanent non-voter: a standby that serves follower reads and is never promoted or demoted
     /// automatically. Later starts keep this setting
@@ -61,19 +61,31 @@ impl Identity {
     }
 
     pub(super) fn is_single_node(&self) -> bool {
-        self.id.is_none()
+        self.id.is_none() && self.join.is_empty() && !self.non_voter
     }
 
     /// Rejects the defaults of a single node if the node is probably a member of a larger cluster.
-    pub(super) fn check(&self, key: &KeyArgs) -> Result<(), String> {
+    pub(super) fn check(
+        &self,
+        key: &KeyArgs,
+        has_config: bool,
+        has_invitation: bool,
+    ) -> Result<(), String> {
+        let is_implicit = self.is_single_node()
+            && !self.bootstrap
+            && !has_invitation
+            && !self.directory().join("identity").exists();
+        if is_implicit && has_config {
+            return Err("the settings file says neither who this node is, nor how to find its cluster: set id, join or bootstrap".to_owned());
+        }
         let address = self.address();
         let is_local = address.starts_with("localhost:")
             || address
                 .parse()
                 .is_ok_and(|it: SocketAddr| it.ip().is_loopback());
-        if self.is_single_node() && !is_local && !self.bootstrap {
+        if is_implicit && !is_local {
             return Err(format!(
-                "{address} is not a loopback address: pass --id for a member of a cluster, or --bootstrap for a single node"
+                "{address} is not a loopback address: pass --join or --id for a member of a cluster, or --bootstrap for a single node"
             ));
         }
         // A member must not announce the default address to its peers. The node reports an unreadable directory.
@@ -94,9 +106,14 @@ impl Identity {
     }
 
     pub(super) fn builder(&self) -> NodeBuilder {
-        let builder = Node::builder(self.id(), self.address(), self.directory().to_owned());
+        let builder = match self.id {
+            Some(id) => Node::builder(id, self.address(), self.directory()),
+            None => Node::at(self.address(), self.directory()),
+        };
         let builder = builder.join(self.join.clone());
-        match self.bootstrap || self.is_single_node() {
+        // A member that restarts without its ID may still be waiting for its cluster.
+        let is_member = self.address.is_some() && self.directory().join("trust").exists();
+        match self.bootstrap || self.is_single_node() && !is_member {
             _ if self.non_voter => builder.non_voter(),
             true => builder.bootstrap(),
             false => builder,

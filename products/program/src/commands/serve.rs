@@ -24,21 +24,19 @@ use crate::sys;
 Examples:
   # a single local node, to which ferrolite shell connects by default
   ferrolite serve
+  # the first node of a cluster; it leaves the cluster secret in /var/lib/ferrolite/secret
+  ferrolite serve --address 10.0.0.1:9001 --data-dir /var/lib/ferrolite --bootstrap
+  # a node that joins it with a copy of that file
+  ferrolite serve --address 10.0.0.2:9001 --data-dir /var/lib/ferrolite --join 10.0.0.1:9001 --secret-file secret
   # a node of a three-node cluster; the nodes may start in any order
-  ferrolite serve --id 1 --address db1:9001 --data-dir /var/lib/ferrolite --bootstrap --join db1:9001,db2:9001,db3:9001
-  # the first node of a cluster that grows one node at a time
-  ferrolite serve --id 1 --address 10.0.0.1:9001 --data-dir /var/lib/ferrolite --bootstrap
-  # a node that joins it
-  ferrolite serve --id 2 --address 10.0.0.2:9001 --data-dir /var/lib/ferrolite --join 10.0.0.1:9001
+  ferrolite serve --id 1 --address db1:9001 --data-dir /var/lib/ferrolite --bootstrap --join db1:9001,db2:9001,db3:9001 --secret-file secret
   # a node behind a forwarded port
-  ferrolite serve --id 2 --address example.com:19001 --listen 0.0.0.0:9001 --data-dir /var/lib/ferrolite
-  # a node that waits for ferrolite cluster add
-  ferrolite serve --id 3 --address 10.0.0.3:9001 --data-dir /var/lib/ferrolite
+  ferrolite serve --id 2 --address example.com:19001 --listen 0.0.0.0:9001 --data-dir /var/lib/ferrolite --secret-file secret
 
-Without --id, --join and --config, the node is a single node that creates its own cluster. With any of them, --id, \
---address and --data-dir are required.
+Without --id, --join and --config, the node creates its own cluster. With any of them, --address and --data-dir are required. \
+A node that other machines can reach needs a cluster secret, certificates or --insecure.
 
-A node that restarts on the same data directory needs neither --bootstrap nor --join. If the addresses of all nodes \
+A node that restarts on the same data directory needs neither --id, --bootstrap, --join nor the secret. If the addresses of all nodes \
 have changed, start one node with --join and the new addresses of the others.
 
 The options that ferrolite settings lists belong to the cluster. A node inherits them, and exits with status 2 if it lacks the \
@@ -65,6 +63,13 @@ pub(crate) struct ServeArgs {
     /// Disable HTTP, including health checks, metrics and the status page
     #[arg(long, conflicts_with = "http")]
     no_http: bool,
+    /// File with the cluster secret (see `ferrolite secret`), or with an invitation; FERROLITE_SECRET can have the string instead. It
+    /// enables TLS and admits the node, which does not need it afterwards
+    #[arg(long, value_name = "FILE", value_parser = super::path(), conflicts_with_all = ["tls_cert", "no_tls"])]
+    secret_file: Option<PathBuf>,
+    /// Listen on a network address without a secret or certificates. Everyone who can reach the node can then get all data
+    #[arg(long)]
+    insecure: bool,
     /// Node certificate, in PEM format (see `ferrolite certificate`). Enables TLS and rejects plaintext connections
     /// except on unix:PATH. The TLS files are reloaded when they change
     #[arg(long, value_name = "FILE", value_parser = super::path(), requires_all = ["tls_key", "tls_ca"])]
@@ -75,12 +80,12 @@ pub(crate) struct ServeArgs {
     /// Trusted certificates, in PEM format: a CA certificate, or those of the nodes and clients
     #[arg(long, value_name = "FILE", value_parser = super::path(), requires = "tls_cert")]
     tls_ca: Option<PathBuf>,
-    /// Also accept plaintext connections, and use plaintext with nodes that have no certificate yet. Use only while
+    /// Also accept plaintext connections, and use plaintext with nodes that have no secret or certificate yet. Use only while
     /// enabling TLS with a rolling restart
-    #[arg(long, requires = "tls_cert")]
+    #[arg(long)]
     tls_optional: bool,
-    /// Certificate names that identify nodes; other certificates are clients [default: every trusted server certificate
-    /// whose name is not a user name]
+    /// Certificate names that identify nodes; other certificates are clients [default: the trusted server certificates
+    /// that cover a member's address]
     #[arg(
         long,
         value_name = "NAME,…",
@@ -259,6 +264,14 @@ impl ServeArgs {
         })
     }
 
+    fn secret_in_file(&self) -> Result<Option<String>, Error> {
+        let read = |path: &PathBuf| {
+            ferrolite_text::read(path)
+                .map_err(|error| Error::Setting(format!("cannot read {}: {error}", path.display())))
+        };
+        self.secret_file.as_ref().map(read).transpose()
+    }
+
     /// Applies everything but the identity, the main listeners and the [`options`](Self::options).
     fn configure(&self, builder: NodeBuilder) -> Result<NodeBuilder, Error> {
         let mut builder = builder.http(listeners_of(&self.http)?);
@@ -284,6 +297,12 @@ impl ServeArgs {
             .change_setting
             .iter()
             .fold(builder, NodeBuilder::change_setting);
+        if let Some(secret) = self.secret_in_file()? {
+            builder = builder.secret(secret);
+        }
+        if self.insecure {
+            builder = builder.insecure();
+        }
         if self.tls_optional {
             builder = builder.tls_optional();
         }
@@ -310,6 +329,7 @@ impl ServeArgs {
             .location("--backup", self.backup.as_deref())
             .value("--backup-delay-ms", self.backup_delay_ms)
             .path("--backup-key", self.backup_key.as_deref())
+            .flag("--backup-plaintext", self.backup_plaintext)
             .value("--keep", self.keep.map(backup::duration_text));
         if self.no_tls {
             builder = builder.without_tls();
@@ -449,7 +469,16 @@ pub(crate) async fn run(args: ServeArgs) -> ExitCode {
     if let Err(error) = super::log_to_stderr(&args.log_level) {
         return super::fail_after_log("serve", error);
     }
-    if let Err(error) = args.identity.check(&args.key) {
+    let secret = args
+        .secret_in_file()
+        .ok()
+        .flatten()
+        .or_else(secret_in_variable);
+    let names_servers = secret.is_some_and(|it| it.contains('@'));
+    if let Err(error) = args
+        .identity
+        .check(&args.key, args.config.is_some(), names_servers)
+    {
         super::print_error(format_args!("ferrolite serve: {error}"));
         return ExitCode::from(super::EXIT_USAGE);
     }
@@ -466,6 +495,21 @@ pub(crate) async fn run(args: ServeArgs) -> ExitCode {
                 false => ExitCode::FAILURE,
             }
         }
+    }
+}
+
+fn secret_in_variable() -> Option<String> {
+    std::env::var("FERROLITE_SECRET")
+        .ok()
+        .filter(|text| !text.is_empty())
+}
+
+/// Runs `ferrolite secret`.
+pub(crate) fn print_secret() -> ExitCode {
+    let printed = ferrolite_node::new_secret().map(|it| writeln!(std::io::stdout(), "{it}"));
+    match printed.and_then(|it| it.map_err(super::io_error("writing to standard output"))) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => super::fail("secret", error),
     }
 }
 
@@ -515,7 +559,10 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     }
     let mut options = args.options()?;
     options.is_whole_process = true;
-    let builder = args.configure(args.identity.builder().options(options).listen(listeners))?;
+    let builder = secret_in_variable()
+        .into_iter()
+        .fold(args.identity.builder(), NodeBuilder::secret);
+    let builder = args.configure(builder.options(options).listen(listeners))?;
     let node = tokio::select! {
         started = builder.start() => started?,
         _ = terminate.recv() => return Ok(()),
@@ -540,12 +587,17 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     }
     notify::ready(&state);
     if args.identity.is_single_node() {
+        let directory_has_key = directory.join("trust").exists();
         let (directory, address) = (directory.display(), node.address());
         let tls = args
             .tls_ca
             .as_ref()
             .map(|ca| format!(" --tls-ca {}", ca.display()));
-        let tls = tls.unwrap_or_default();
+        let token = || {
+            directory_has_key
+                .then(|| ", and a client string or the secret in FERROLITE_TOKEN".to_owned())
+        };
+        let tls = tls.or_else(token).unwrap_or_default();
         log::info!(
             "the data is in {directory}; connect with: ferrolite shell --servers {address}{tls}"
         );

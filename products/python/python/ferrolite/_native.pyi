@@ -133,6 +133,7 @@ class Logs:
 
 @final
 class Node:
+    id: int
     address: str
     def __new__(cls, settings: NodeSettings) -> Node: ...
     def client(self, settings: ClientSettings) -> tuple[Client, Functions]: ...

@@ -34,13 +34,15 @@ class Member(NamedTuple):
 class Node:
     """A member of a cluster that runs on background threads of this process, until close() or the interpreter's exit.
 
-    Node("data") is a single node without network access. Node(1, "10.0.0.1:9001", "data", peers=[...]) forms a cluster
-    with its peers; give every node the same list. It returns without waiting for the others.
+    Node("data") is a single node without network access. Node(1, "10.0.0.1:9001", "data", secret=..., peers=[...]) forms a
+    cluster with its peers; give every node the same secret and list. It returns without waiting for the others.
 
     Args:
-        id: A positive number that is unique in the cluster.
+        id: A positive number that is unique in the cluster. By default the node chooses one, and keeps it in its directory.
         address: Where the others reach this node. With port 0 the system chooses one.
         directory: The data directory, which is created if necessary.
+        secret: The cluster secret from `ferrolite secret`, or an invitation. On a network address, a node needs one of these,
+            certificates, or insecure=True.
         peers: The addresses of all nodes, which may start in any order.
         join: Addresses of a running cluster that this node joins.
         bootstrap: Whether the node may create a cluster. By default it does so without peers and join.
@@ -53,10 +55,11 @@ class Node:
 
     def __init__(
         self,
-        id: int | File = 1,
+        id: int | File | None = None,
         address: str | None = None,
         directory: File | None = None,
         *,
+        secret: str | None = None,
         peers: Iterable[str] | None = None,
         join: Iterable[str] = (),
         bootstrap: bool | None = None,
@@ -69,20 +72,20 @@ class Node:
     ) -> None:
         if not isinstance(id, int) and directory is None:
             directory = id
-            id = 1
-        if not isinstance(id, int) or directory is None:
+            id = None
+        if not (id is None or isinstance(id, int)) or directory is None:
             raise TypeError("expected Node(directory) or Node(id, address, directory)")
-        self.id = id
         self.directory = os.path.realpath(directory)
         self._pid = os.getpid()
         self._owner: FileLock | None = None
         peers, join = None if peers is None else _addresses(peers), _addresses(join)
         self._is_alone = address is None
-        self._always_leads = peers is None and not join and bootstrap is not False
+        self._always_leads = peers is None and not join and "@" not in (secret or "") and bootstrap is not False
         if address is None and not self._always_leads:
             raise ValueError("a member of a cluster needs an address")
         settings = NodeSettings(
             id=id,
+            secret=secret,
             address=address or advertised_address(self.directory),
             directory=self.directory,
             is_alone=address is None,
@@ -111,6 +114,7 @@ class Node:
             if self._owner is not None:
                 self._owner.close()
             raise
+        self.id = self._native.id
         listens = [it.partition("=")[2] for it in settings.options if it.startswith(("--listen=", "--http="))]
         has_listener = any(it.startswith("--listen=") for it in settings.options)
         self._listen_addresses = listens if has_listener else [self.address, *listens]

@@ -32,7 +32,8 @@ class ClientSettings(NamedTuple):
 
 
 class NodeSettings(NamedTuple):
-    id: int
+    id: int | None
+    secret: str | None
     address: str
     directory: str
     is_alone: bool

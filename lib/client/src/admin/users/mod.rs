@@ -16,8 +16,10 @@ use ferrolite_users::schema::CHANGE_PASSWORD;
 pub use ferrolite_users::schema::{DATABASE, EVERY};
 pub use ferrolite_users::{Key, KeyError, Level, Token, rqlite};
 
+use ferrolite_wire::TrustAction;
+
 use self::editor::Editor;
-pub use self::types::{NewUser, TokenInfo, User, UserError};
+pub use self::types::{ClientCertificate, NewUser, TokenInfo, User, UserError};
 use crate::{Client, Error, ErrorCode, FromRow, Result, Transaction, TransactionMode};
 
 /// The users of a cluster. See [`Client::users`].
@@ -57,12 +59,47 @@ impl Client {
     }
 }
 
+async fn commit_token(
+    mut editor: Editor,
+    (user, label, validity): (&str, &str, Option<Duration>),
+    hash: TokenHash,
+) -> Result<()> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    let until = validity.map(|validity| {
+        let until = now.unwrap_or_default().saturating_add(validity);
+        i64::try_from(until.as_secs()).unwrap_or(i64::MAX)
+    });
+    editor.require(user).await?;
+    let add = "INSERT INTO token (hash, user, name, until) VALUES (?, ?, ?, ?)";
+    (editor.run(add, (hash.as_bytes(), user, label, until))).await?;
+    editor.commit().await
+}
+
 impl Users {
     /// Adds a user.
     ///
     /// # Errors
     /// Returns [`UserError::Exists`], [`UserError::InvalidName`] or [`UserError::Password`].
     pub async fn add(&self, user: NewUser) -> Result<()> {
+        self.adding(user).await?.commit().await
+    }
+
+    /// Adds a user together with a [token](Self::create_token). That suits the first user, after whom a client needs a login.
+    ///
+    /// # Errors
+    /// Same as [`add`](Self::add).
+    pub async fn add_with_token(&self, user: NewUser) -> Result<Token> {
+        let (name, token) = (user.name.clone(), self.new_token().await?);
+        commit_token(
+            self.adding(user).await?,
+            (&name, "", None),
+            TokenHash::of(token.as_str()),
+        )
+        .await?;
+        Ok(token)
+    }
+
+    async fn adding(&self, user: NewUser) -> Result<Editor> {
         let hash = match user.password {
             Some(password) => Some(hash(password.0).await?),
             None => None,
@@ -72,7 +109,7 @@ impl Users {
         for (level, database) in &user.grants {
             editor.grant(&user.name, *level, database).await?;
         }
-        editor.commit().await
+        Ok(editor)
     }
 
     /// Removes a user, with the user's permissions and tokens.
@@ -130,7 +167,8 @@ impl Users {
     }
 
     /// Creates an access token with the user's permissions, which expires after `validity` or never. The cluster stores
-    /// only its hash.
+    /// only its hash. If the cluster has a secret, the result is a client string, with which [`Builder::token`](crate::Builder::token) also
+    /// enables TLS.
     ///
     /// # Errors
     /// Returns [`UserError::NotFound`] or [`UserError::Random`].
@@ -140,19 +178,55 @@ impl Users {
         label: &str,
         validity: Option<Duration>,
     ) -> Result<Token> {
-        let token = Token::random().map_err(|error| UserError::Random(error.to_string()))?;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let until = validity.map(|validity| {
-            let until = now.unwrap_or_default().saturating_add(validity);
-            i64::try_from(until.as_secs()).unwrap_or(i64::MAX)
-        });
-        let hash = TokenHash::of(token.as_str());
-        let mut editor = self.edit().await?;
-        editor.require(user).await?;
-        let add = "INSERT INTO token (hash, user, name, until) VALUES (?, ?, ?, ?)";
-        (editor.run(add, (hash.as_bytes(), user, label, until))).await?;
-        editor.commit().await?;
+        let token = self.new_token().await?;
+        commit_token(
+            self.edit().await?,
+            (user, label, validity),
+            TokenHash::of(token.as_str()),
+        )
+        .await?;
         Ok(token)
+    }
+
+    /// Like [`create_token`](Self::create_token), for clients that can only present a certificate. The cluster must have a secret. It
+    /// stores the fingerprint of the key like the hash of a token.
+    ///
+    /// # Errors
+    /// Same as [`create_token`](Self::create_token) and [`Client::authority`].
+    #[cfg(feature = "tls")]
+    pub async fn create_certificate(
+        &self,
+        user: &str,
+        label: &str,
+        validity: Option<Duration>,
+    ) -> Result<ClientCertificate> {
+        let authority = self.client.authority().await?;
+        let issued = ferrolite_tls::managed::Key::random().and_then(|it| it.client_certificate());
+        let (issued, fingerprint) = issued.map_err(Error::Certificates)?;
+        commit_token(
+            self.edit().await?,
+            (user, label, validity),
+            fingerprint.0.into(),
+        )
+        .await?;
+        Ok(ClientCertificate {
+            certificate: issued.certificate,
+            key: issued.key.to_string(),
+            authority,
+        })
+    }
+
+    async fn new_token(&self) -> Result<Token> {
+        let prefix = match self.client.trust(TrustAction::ClientPrefix).await {
+            // A node of 0.3.0 does not know the request, and has no secret.
+            Err(Error::Server {
+                code: ErrorCode::PARSE,
+                ..
+            }) => String::new(),
+            prefix => prefix?,
+        };
+        let token = Token::random().map_err(|error| UserError::Random(error.to_string()))?;
+        Ok(token.with_prefix(&prefix))
     }
 
     /// Revokes the user's tokens with this label, and returns their number.

@@ -135,3 +135,21 @@ pub enum UserError {
     #[error("cannot generate random numbers: {0}")]
     Random(String),
 }
+
+/// What a client needs for mutual TLS with a cluster that has a secret, in PEM format.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct ClientCertificate {
+    /// The client's certificate.
+    pub certificate: String,
+    /// Its private key.
+    pub key: String,
+    /// The certificate of the cluster's CA.
+    pub authority: String,
+}
+
+impl std::fmt::Debug for ClientCertificate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ClientCertificate(…)")
+    }
+}

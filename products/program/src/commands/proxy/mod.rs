@@ -44,6 +44,9 @@ pub(crate) struct ProxyArgs {
     /// Private key for --listen-cert, in PEM format
     #[arg(long, value_name = "FILE", value_parser = super::path(), requires = "listen_cert")]
     listen_key: Option<PathBuf>,
+    /// Listen on a network address although the proxy serves plaintext, or does not make its clients log in
+    #[arg(long)]
+    insecure: bool,
     #[command(flatten)]
     servers: Servers,
     /// Send the clients' requests with --tls-cert, so that everyone who can reach the proxy has the rights of that certificate
@@ -83,7 +86,7 @@ impl ProxyArgs {
     /// The TLS settings with which the clients' requests reach the leader.
     fn upstream_tls(&self) -> Result<Option<ClientCredentials>, ferrolite_tls::Error> {
         let access = self.servers.access.clone();
-        let identity = access.tls_cert.zip(access.tls_key);
+        let identity = access.tls_cert.clone().zip(access.tls_key.clone());
         let credentials = |trusted| match identity.filter(|_| self.share_certificate) {
             Some((certificate, key)) => ClientCredentials::read(Files {
                 certificate,
@@ -92,7 +95,24 @@ impl ProxyArgs {
             }),
             None => ClientCredentials::without_certificate(trusted),
         };
-        access.tls_ca.map(credentials).transpose()
+        let string = access.token().filter(|it| it.starts_with("ferrolite-"));
+        let of_string = || string.map(|it| ClientCredentials::of_string(&it, false));
+        access
+            .tls_ca
+            .map(credentials)
+            .or_else(of_string)
+            .transpose()
+    }
+
+    /// Why the proxy must not listen at `address`. A cluster with TLS gives nothing to a client that has not logged in.
+    fn refusal(&self, address: std::net::SocketAddr, has_upstream_tls: bool) -> Option<String> {
+        let is_closed = self.listen_cert.is_some() && has_upstream_tls && !self.share_certificate;
+        (!is_closed && !self.insecure && !address.ip().to_canonical().is_loopback()).then(|| {
+            format!(
+                "other machines can reach {address}, so the proxy needs --listen-cert and --listen-key, and a cluster with TLS (FERROLITE_TOKEN \
+                 or --tls-ca) without --share-certificate. Or listen on 127.0.0.1, or accept the risk with --insecure"
+            )
+        })
     }
 
     fn listener_tls(&self) -> Result<Option<Credentials>, ferrolite_tls::Error> {
@@ -112,12 +132,12 @@ impl ProxyArgs {
 
 pub(crate) async fn run(args: ProxyArgs) -> ExitCode {
     match proxy(args).await {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(status) => status,
         Err(error) => super::fail_after_log("proxy", error),
     }
 }
 
-async fn proxy(args: ProxyArgs) -> Result<(), Failure> {
+async fn proxy(args: ProxyArgs) -> Result<ExitCode, Failure> {
     super::log_to_stderr(&args.log_level)?;
     let seeds = args.servers.addresses.clone();
     let is_unix = |it: &&String| it.starts_with("unix:") || it.starts_with('@');
@@ -137,6 +157,10 @@ async fn proxy(args: ProxyArgs) -> Result<(), Failure> {
     let listener = TcpListener::bind(&args.listen).await;
     let listener =
         listener.map_err(|error| format!("cannot listen on {}: {error}", args.listen))?;
+    if let Some(reason) = args.refusal(listener.local_addr()?, args.upstream_tls()?.is_some()) {
+        super::print_error(format_args!("ferrolite proxy: {reason}"));
+        return Ok(ExitCode::from(super::EXIT_USAGE));
+    }
     let scheme = if tls.is_some() { "https" } else { "http" };
     let url = format!("{scheme}://{}", listener.local_addr()?);
     let proxy = Arc::new(Proxy::new(cluster, url.clone()));
@@ -163,7 +187,7 @@ async fn proxy(args: ProxyArgs) -> Result<(), Failure> {
     }
     drop(listener);
     drop(timeout(SHUTDOWN_TIMEOUT, server.end()).await);
-    Ok(())
+    Ok(ExitCode::SUCCESS)
 }
 
 fn socket(stream: TcpStream, tls: Option<&Credentials>) -> Result<Socket, Failure> {
