@@ -112,6 +112,15 @@ pub enum Error {
         /// The server's error message.
         message: String,
     },
+    /// An error in the protocol of a [link](crate::driver::link). Not part of the stable API.
+    #[doc(hidden)]
+    #[error("{message} [{code}]")]
+    Relayed {
+        /// That protocol's code.
+        code: String,
+        /// The message.
+        message: String,
+    },
     /// The server violated the protocol, and the connection was closed.
     #[error("{address} violated the protocol: {source}")]
     Protocol {
@@ -349,7 +358,7 @@ fn format_duration(time: Duration) -> String {
 
 /// A failed request, classified by whether the server can have received it.
 #[derive(Debug)]
-pub(crate) enum CallError {
+pub enum CallError {
     /// The server cannot have received the complete request.
     NotSent(Error),
     /// The server may have received the request.
@@ -365,7 +374,7 @@ impl CallError {
     }
 
     /// Converts to the error of a read-only request.
-    pub(crate) fn into_read_error(self) -> Error {
+    pub fn into_read_error(self) -> Error {
         match self {
             Self::NotSent(error) | Self::Sent(error) => error,
         }

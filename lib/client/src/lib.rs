@@ -54,7 +54,7 @@
 //! ```text
 //! Client ─ Statement        retries, based on the statement's possible effects (sql)
 //!   │  StaleClient          retries for reads on any server
-//!   │  Driver               a session that follows the leader, for database drivers
+//!   │  Driver               a session that follows the leader, for database drivers, the shell and a node's WebSockets
 //!   │  ChangeStream         change feed from any server that has it
 //!   │
 //! Pool ── Servers           pooled sessions; leader discovery

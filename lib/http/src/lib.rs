@@ -8,12 +8,13 @@
 //! A [`Server`] accepts established connections of any transport and serves each in the calling task. [`Limits`] bound
 //! the size and transfer rate of bodies, and whatever grows with a request is charged to the [node's account](Node::memory).
 //! Responses are streamed. If a client disconnects, its response is dropped together with the session that produces it.
-//! Requests that need the leader are forwarded, and a [`Proxy`] is a server that only forwards.
+//! Requests that need the leader are forwarded, and a [`Proxy`] is a server that only forwards. A WebSocket stream is a
+//! [`Driver`](ferrolite_client::driver::Driver) of the Rust client, whose calls enter the service like HTTP requests.
 //!
 //! Each layer uses only the layers below it:
 //!
 //! ```text
-//! connections   server, websocket                      accept requests; a WebSocket's become Hrana over HTTP
+//! connections   server, websocket                      accept requests; a WebSocket's streams run on the client's driver
 //! service       service                                authorizes a request, runs it on the leader, resolves its outcome
 //! APIs          rqlite, hrana, changes, replicas,      answer a request that is to run on this node
 //!               status_page, health

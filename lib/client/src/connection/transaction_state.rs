@@ -18,6 +18,8 @@ pub enum TransactionState {
     Idle,
     /// It has one.
     Open,
+    /// An error has just rolled it back, which the caller may not have noticed. Only the link of a relay tells this from `Idle`.
+    Aborted,
     /// It has not told.
     Unknown,
 }

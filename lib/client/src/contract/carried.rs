@@ -1,6 +1,7 @@
 //! The state that a new connection needs or lacks.
 
 use crate::driver::Sql;
+use crate::sql::Effect;
 use crate::{Error, Result};
 
 const LOST_OBJECTS: &str = "its temporary objects and attached databases are gone";
@@ -11,7 +12,8 @@ const LOST_COUNTERS: &str = "last_insert_rowid() and changes() no longer know th
 pub(crate) struct Carried {
     /// The latest assignment of each setting, in their order, because one setting can change another.
     settings: Vec<Sql>,
-    has_objects: bool,
+    /// It has temporary objects, attachments, or a setting whose value is not known.
+    pub(crate) has_objects: bool,
     /// The loss of temporary objects has not been reported yet.
     has_lost_objects: bool,
     /// They were lost at some time, so the connection is not as its pool has set it up.
@@ -32,19 +34,30 @@ impl Carried {
 
     /// Records a statement that has succeeded.
     pub(crate) fn record(&mut self, sql: &Sql, in_transaction: bool) {
-        match sql.setting() {
-            // The first ends with its transaction, and the second has no effect in one.
-            Some("defer_foreign_keys") => {}
-            Some("foreign_keys") if in_transaction => {}
-            Some(name) => {
-                self.settings.retain(|it| it.setting() != Some(name));
-                self.settings.push(sql.clone());
+        for (name, assignment) in sql.assignments() {
+            // It has no effect in a transaction.
+            if !(name == "foreign_keys" && in_transaction && assignment.is_some()) {
+                self.assign(name, assignment);
             }
-            None => {}
         }
         self.has_objects |= sql.creates_state();
         self.has_written |= sql.outline().may_write();
         self.lacks_counters &= !sql.outline().may_write();
+    }
+
+    /// Records a failure, after which any part of a script may be in effect.
+    pub(crate) fn record_failure(&mut self, sql: &Sql) {
+        if sql.outline().effect == Effect::Script {
+            sql.assignments()
+                .for_each(|(name, _)| self.assign(name, None));
+            self.has_objects |= sql.creates_state();
+        }
+    }
+
+    fn assign(&mut self, name: &str, assignment: Option<&Sql>) {
+        self.settings.retain(|it| it.setting() != Some(name));
+        self.settings.extend(assignment.cloned());
+        self.has_objects |= assignment.is_none();
     }
 
     pub(crate) fn disconnect(&mut self) {

@@ -14,6 +14,7 @@ const ROLLED_BACK: &str = "an earlier statement failed and rolled back the trans
 pub(super) enum Loss {
     Refused(ErrorCode, String),
     Disconnected(String, io::ErrorKind, String),
+    Relayed(String, String),
     RolledBack,
     Explained {
         reason: String,
@@ -28,7 +29,8 @@ pub(super) enum Loss {
 impl Loss {
     pub(super) fn of(cause: &Error, owner: Owner) -> Self {
         match cause {
-            _ if matches!(owner, Owner::Driver | Owner::Shell) => Self::Explained {
+            Error::Relayed { code, message } => Self::Relayed(code.clone(), message.clone()),
+            _ if matches!(owner, Owner::Driver | Owner::Shell | Owner::Relay) => Self::Explained {
                 reason: cause.to_string(),
                 is_failover: is_failover(cause),
             },
@@ -59,6 +61,7 @@ impl Loss {
                 address,
                 source: io::Error::new(kind, reason),
             },
+            Self::Relayed(code, message) => Error::Relayed { code, message },
             Self::RolledBack => Error::Misuse(ROLLED_BACK),
             Self::Explained {
                 reason,

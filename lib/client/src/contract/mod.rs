@@ -6,12 +6,12 @@
 //!
 //! A client asks the [`Contract`] whether to send a statement, tells it the response, and returns what it decides.
 //!
-//! | in a lost transaction | [`Owner::Sql`], [`Owner::Shell`] | [`Owner::Handle`], [`Owner::Driver`] | [`Owner::Retry`] |
-//! |---|---|---|---|
-//! | ROLLBACK | ends it | ends it | fails |
-//! | COMMIT | fails and ends it; fails again until ROLLBACK or the next write | the same | fails |
-//! | BEGIN | begins another | fails | fails |
-//! | any other | fails | fails | fails |
+//! | in a lost transaction | [`Owner::Sql`], [`Owner::Shell`] | [`Owner::Handle`], [`Owner::Driver`] | [`Owner::Relay`] | [`Owner::Retry`] |
+//! |---|---|---|---|---|
+//! | ROLLBACK | ends it | ends it | ends it | fails |
+//! | COMMIT | fails and ends it; fails again until ROLLBACK or the next write | the same | fails | fails |
+//! | BEGIN | begins another | fails | begins another | fails |
+//! | any other | fails | fails | fails | fails |
 
 mod callers;
 pub(crate) mod carried;
@@ -25,7 +25,7 @@ use ferrolite_wire::ErrorCode;
 
 use self::callers::Callers;
 use self::loss::Loss;
-pub(crate) use crate::connection::TransactionState;
+pub use crate::connection::TransactionState;
 use crate::coordination::retry::is_transient;
 use crate::sql::Effect;
 pub(crate) use crate::sql::Outline;
@@ -55,6 +55,8 @@ pub enum Owner {
     Driver,
     /// The statements of the shell. As in SQLite's, a transaction ends when the server ends it.
     Shell,
+    /// The requests of a server's own client, which gets each error as it is. A transaction ends when the leader ends it.
+    Relay,
 }
 
 /// What to do with a statement.
@@ -201,7 +203,7 @@ impl Contract {
     pub(crate) fn may_commit(&self, sql: &Outline) -> bool {
         match sql.effect {
             Effect::Read => false,
-            Effect::Write => !self.in_transaction(),
+            Effect::Write => !self.in_transaction() || self.is_commit(sql),
             Effect::Transaction => {
                 self.in_transaction()
                     && self.is_commit(sql)
@@ -235,6 +237,15 @@ impl Contract {
             _ => {}
         }
         let is_commit = self.is_commit(sql);
+        if self.owner == Owner::Relay
+            && is_commit
+            && let Some(loss) = self
+                .failed_commit
+                .as_ref()
+                .or(self.transaction.loss.as_ref())
+        {
+            return Err(loss.error());
+        }
         let Some(error) = self.loss() else {
             return match control {
                 _ if is_commit && let Some(error) = self.callers.report() => Err(error),
@@ -249,7 +260,9 @@ impl Contract {
                 _ => Ok(Admission::Send),
             };
         };
-        if control == Some(&Control::Begin) && matches!(self.owner, Owner::Sql | Owner::Shell) {
+        if control == Some(&Control::Begin)
+            && matches!(self.owner, Owner::Sql | Owner::Shell | Owner::Relay)
+        {
             self.roll_back();
             return Ok(Admission::Send);
         }
@@ -286,7 +299,7 @@ impl Contract {
         match server {
             _ if sql.steps.is_empty() => {}
             TransactionState::Idle => self.transaction.nesting = Nesting::default(),
-            TransactionState::Open if !course.ends_open => {
+            TransactionState::Open | TransactionState::Aborted if !course.ends_open => {
                 self.transaction.nesting = Nesting::begun()
             }
             _ => {}
@@ -320,6 +333,9 @@ impl Contract {
             {
                 Verdict::Fail(error)
             }
+            _ if was_sent && self.owner == Owner::Relay => {
+                Verdict::Fail(self.relayed(sql, error, server))
+            }
             Some(server) => {
                 self.refused(sql, &error, server, was_sent);
                 Verdict::Fail(if is_partly_committed && error.is_retryable() {
@@ -342,6 +358,27 @@ impl Contract {
                 self.lose(&error);
                 Verdict::Lost(error)
             }
+        }
+    }
+
+    /// Records an error that is final, because the link of a relay has repeated and resolved what it could.
+    fn relayed(&mut self, sql: &Outline, error: Error, server: Option<TransactionState>) -> Error {
+        let is_unknown = server.is_none() && self.may_commit(sql);
+        if sql.may_write() {
+            let ends = self.in_transaction() && server != Some(TransactionState::Open);
+            // A repeated commit must not fail with "no transaction", which would deny an unknown outcome.
+            self.failed_commit =
+                (ends && self.is_commit(sql)).then(|| Loss::of(&error, self.owner));
+        }
+        match server {
+            None => self.lose(&Error::Closed),
+            Some(TransactionState::Idle) => self.end(),
+            Some(_) => self.transaction.nesting = Nesting::begun(),
+        }
+        if is_unknown {
+            error.outcome_unknown()
+        } else {
+            error
         }
     }
 
@@ -393,6 +430,12 @@ impl Contract {
     /// Records that the server no longer has the transaction, if there is one.
     pub fn lose(&mut self, cause: &Error) {
         self.lose_as(Loss::of(cause, self.owner));
+    }
+
+    /// Records that the caller continues in a transaction that never began.
+    pub(crate) fn lose_begin(&mut self) {
+        self.transaction.nesting = Nesting::begun();
+        self.lose(&Error::Closed);
     }
 
     fn lose_as(&mut self, loss: Loss) {

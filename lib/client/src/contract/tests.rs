@@ -188,6 +188,7 @@ fn the_promises_hold_in_every_state() {
         (Owner::Handle, 1),
         (Owner::Retry, 1),
         (Owner::Shell, 1),
+        (Owner::Relay, 1),
         (Owner::Driver, 1),
         (Owner::Driver, 2),
     ] {

@@ -23,8 +23,12 @@ pub(crate) struct RetryBudget {
 
 impl RetryBudget {
     pub(crate) fn new(client: &Client) -> Self {
+        Self::within(client.pool.config.retry_deadline)
+    }
+
+    pub(crate) fn within(limit: Duration) -> Self {
         Self {
-            limit: client.pool.config.retry_deadline,
+            limit,
             deadline: None,
             backoff: Backoff::new(),
         }

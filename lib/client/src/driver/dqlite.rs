@@ -6,9 +6,10 @@ use ferrolite_sql_text::classify;
 use ferrolite_wire::run::{ResultPart, Summary};
 use ferrolite_wire::{ErrorCode, Request, Value};
 
-use super::{Driver, Interrupt, Sql};
+use super::{Interrupt, Native, Sql};
 use crate::Error;
 use crate::connection::{Connection, Expectation, TransactionState};
+use crate::contract::Contract;
 use crate::coordination::retry::is_transient;
 use crate::error::CallError;
 
@@ -76,27 +77,27 @@ impl Translation<'_> {
     }
 }
 
-impl Driver {
+impl Native {
     /// Whether a failure may have ended the caller's transaction, and the server has not told.
-    pub(super) fn must_probe(&self) -> bool {
+    pub(super) fn must_probe(&self, contract: &Contract) -> bool {
         self.session.server_state() == Some(TransactionState::Unknown)
             && !self.session.connection.is_reported()
-            && self.in_transaction()
-            && self.contract.loss().is_none()
+            && contract.in_transaction()
+            && contract.loss().is_none()
     }
 
     /// Finds out whether the server still has the transaction: BEGIN fails if it has.
-    pub(super) async fn probe(&mut self) {
+    pub(super) async fn probe(&mut self, contract: &mut Contract) {
         // If this future is dropped, BEGIN may have opened a new transaction that must not be mistaken for the old one.
-        let intact = self.contract.clone();
-        self.contract.observe(Some(TransactionState::Idle));
+        let intact = contract.clone();
+        contract.observe(Some(TransactionState::Idle));
         match self.session.begin_empty().await {
             Ok(_) => self.roll_back_and_wait().await,
             Err(error) if error.server_code() == Some(ErrorCode::ERROR) => {
                 self.session.connection.confirm_transaction();
             }
-            Err(_) => self.disconnect(),
+            Err(_) => self.session.connection.close(),
         }
-        self.contract = intact;
+        *contract = intact;
     }
 }

@@ -1,6 +1,7 @@
 //! What the SQL shell needs in addition to a database driver. Not part of the stable API.
 
-use super::{Driver, Sql};
+use super::link::Link;
+use super::{Driver, Native, Sql};
 use crate::contract::Owner;
 use crate::{Client, Error, Result, Session, StaleClient};
 
@@ -8,9 +9,8 @@ impl Client {
     /// Returns a driver whose transactions end as in SQLite's shell. Only its first statement opens the database, which may create it.
     #[doc(hidden)]
     pub async fn shell_driver(&self) -> Result<Driver> {
-        let mut driver = Driver::new(self.clone(), Owner::Shell);
-        driver.session = self.session().await?;
-        Ok(driver)
+        let link = Native::new(self.clone(), self.session().await?);
+        Ok(Driver::new(link, Owner::Shell))
     }
 }
 
@@ -18,10 +18,9 @@ impl StaleClient {
     /// Like [`Client::shell_driver`], on any server. If that refuses a write because it is not the leader, the error is final.
     #[doc(hidden)]
     pub async fn shell_driver(&self) -> Result<Driver> {
-        let mut driver = Driver::new(self.leader_client(), Owner::Shell);
-        driver.session = self.session().await?;
-        driver.reader = Some(self.clone());
-        Ok(driver)
+        let mut link = Native::new(self.leader_client(), self.session().await?);
+        link.reader = Some(self.clone());
+        Ok(Driver::new(link, Owner::Shell))
     }
 }
 
@@ -29,7 +28,7 @@ impl Driver {
     /// The address of the most recently used server.
     #[doc(hidden)]
     pub fn address(&self) -> &str {
-        self.session.address()
+        self.link.session.address()
     }
 
     /// The statements that give a new connection the settings of this one.
@@ -51,13 +50,13 @@ impl Driver {
         if self.in_transaction() {
             return Err(Error::Misuse("a transaction is open"));
         }
-        self.close_if_dead().await;
-        if self.session.is_closed() {
+        self.link.close_if_dead().await;
+        if self.link.session.is_closed() {
             self.carried.disconnect();
             self.connect_with_retries().await?;
         }
         self.carried.admit(&Sql::inert(""))?;
-        self.session.disable_checks();
-        Ok(&mut self.session)
+        self.link.session.disable_checks();
+        Ok(&mut self.link.session)
     }
 }

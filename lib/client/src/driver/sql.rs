@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use ferrolite_sql_text::settings::{INSPECTING_PRAGMAS, SETTINGS};
 use ferrolite_sql_text::statements;
+use ferrolite_sql_text::transaction::Control;
 use ferrolite_wire::{Request, Value};
 
 use crate::sql::pragma::Assignment;
@@ -34,6 +35,9 @@ const HINTS: [&str; 19] = [
     "wal_autocheckpoint",
 ];
 
+/// The longest assignment of a [request](Sql::request) that is kept for a new session.
+const MAX_SETTING_BYTES: usize = 1 << 10;
+
 /// The text of one statement. It is cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Sql(Arc<Examined>);
@@ -46,6 +50,8 @@ struct Examined {
     setting: Option<&'static str>,
     creates_state: bool,
     reads_counters: bool,
+    /// The last assignment of each setting in a request. `None` if it may not have taken effect.
+    assignments: Vec<(&'static str, Option<Sql>)>,
 }
 
 impl Sql {
@@ -57,16 +63,15 @@ impl Sql {
         let is_pragma = words.first().is_some_and(|it| it.is("PRAGMA"));
         let assignment = Assignment::of(&words);
         let assigns = |name: &&str| assignment.as_ref().is_some_and(|it| it.is(name));
-        let setting = SETTINGS.iter().map(|it| it.name).chain(HINTS).find(assigns);
-        // A new connection has no other database.
-        let is_for_other = matches!(&words[..], [_, schema, dot, ..] if dot.is(".") && !schema.inner().eq_ignore_ascii_case("main"));
+        let setting = setting_of(&words);
         let only_reads = setting.is_some()
             || INSPECTING_PRAGMAS.iter().any(assigns)
             || is_pragma && assignment.is_none();
         Self(Arc::new(Examined {
             text: text.into(),
             statements: 1,
-            setting: setting.filter(|_| !is_for_other),
+            setting: setting.filter(|name| is_restorable(name, &words)),
+            assignments: Vec::new(),
             creates_state: !is_pragma && outline.state == SessionState::Essential,
             reads_counters: calls_counter(statement),
             outline: if only_reads {
@@ -83,6 +88,60 @@ impl Sql {
         Self::unexamined(text, statements(text).count(), Effect::Write)
     }
 
+    /// A request of a [relay](super::Driver::relay), of any size. If it `is_script`, a failure can leave a part of it in effect. If it
+    /// `is_conditional`, so can a success. Its text is not kept, and its link must report the transaction state.
+    #[doc(hidden)]
+    pub fn request<'a>(
+        statements: impl Iterator<Item = &'a str>,
+        is_script: bool,
+        is_conditional: bool,
+    ) -> Self {
+        let (mut outline, mut assignments) = (Outline::single(Effect::Read), Vec::new());
+        let (mut is_certain, mut creates_state) = (!is_conditional, false);
+        for statement in statements {
+            let control = Control::of(statement).map(|(control, _)| control);
+            is_certain &= control.is_none();
+            if outline.steps.is_empty() {
+                outline.effect = if is_script {
+                    Effect::Script
+                } else {
+                    Effect::Write
+                };
+                outline.steps.push(control.filter(|it| {
+                    matches!(
+                        (it, is_script),
+                        (Control::Begin | Control::Rollback, _) | (Control::Commit, false)
+                    )
+                }));
+            }
+            let state = SessionState::of(statement);
+            if state == SessionState::None {
+                continue;
+            }
+            let words: Vec<_> = Scanner::new(statement).take(9).collect();
+            let Some(name) = setting_of(&words) else {
+                creates_state |= state == SessionState::Essential;
+                continue;
+            };
+            if is_restorable(name, &words) {
+                let is_kept = is_certain && statement.len() <= MAX_SETTING_BYTES;
+                assignments.retain(|(known, _)| *known != name);
+                assignments.push((name, is_kept.then(|| Self::new(statement))));
+            }
+        }
+        // With a step, the contract adopts the server's state.
+        outline.steps.resize(1, None);
+        Self(Arc::new(Examined {
+            text: Box::default(),
+            statements: 1,
+            outline,
+            setting: None,
+            creates_state,
+            reads_counters: false,
+            assignments,
+        }))
+    }
+
     /// A statement that will only be compiled.
     pub(super) fn inert(text: &str) -> Self {
         Self::unexamined(text, 1, Effect::Read)
@@ -94,6 +153,7 @@ impl Sql {
             statements,
             outline: Outline::single(effect),
             setting: None,
+            assignments: Vec::new(),
             creates_state: false,
             reads_counters: false,
         }))
@@ -109,7 +169,7 @@ impl Sql {
         self.0.outline.effect == Effect::Read
     }
 
-    pub(super) fn request(&self, runs: u64, params: Vec<Value>) -> Request {
+    pub(super) fn run(&self, runs: u64, params: Vec<Value>) -> Request {
         Request::Run {
             db: 0,
             sql: self.text().to_owned(),
@@ -132,6 +192,13 @@ impl Sql {
         self.0.setting
     }
 
+    /// The settings that it assigns, each with the statement that repeats the assignment if there is one.
+    pub(crate) fn assignments(&self) -> impl Iterator<Item = (&'static str, Option<&Self>)> {
+        let parts = self.0.assignments.iter();
+        let own = self.0.setting.map(|name| (name, Some(self)));
+        parts.map(|(name, sql)| (*name, sql.as_ref())).chain(own)
+    }
+
     /// Whether the statement creates a temporary object or attaches a database.
     pub(crate) fn creates_state(&self) -> bool {
         self.0.creates_state
@@ -141,6 +208,24 @@ impl Sql {
     pub(crate) fn reads_counters(&self) -> bool {
         self.0.reads_counters
     }
+}
+
+/// The setting that a statement with these first words assigns.
+fn setting_of(words: &[Lexeme<'_>]) -> Option<&'static str> {
+    let assignment = Assignment::of(words)?;
+    let mut names = SETTINGS.iter().map(|it| it.name).chain(HINTS);
+    names.find(|name| assignment.is(name))
+}
+
+/// Whether a new connection needs an assignment. It has no attached database, and nothing in its temporary one.
+fn is_restorable(name: &str, words: &[Lexeme<'_>]) -> bool {
+    let is_shared = name != "max_page_count" && !HINTS.contains(&name);
+    let is_own = |schema: &str| {
+        schema.eq_ignore_ascii_case("main") || is_shared && schema.eq_ignore_ascii_case("temp")
+    };
+    // This one ends with its transaction.
+    name != "defer_foreign_keys"
+        && !matches!(words, [_, schema, dot, ..] if dot.is(".") && !is_own(schema.inner()))
 }
 
 fn calls_counter(statement: &str) -> bool {

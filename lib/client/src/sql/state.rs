@@ -54,7 +54,7 @@ impl SessionState {
         if is_used { Self::Incidental } else { state }
     }
 
-    pub(super) fn of(statement: &str) -> Self {
+    pub(crate) fn of(statement: &str) -> Self {
         let mut words = Scanner::new(statement);
         let Some(first) = words.next().filter(|it| !it.is_any(&STATELESS)) else {
             return Self::None;
@@ -72,7 +72,7 @@ impl SessionState {
         match Assignment::of(&words) {
             Some(pragma) => Self::of_pragma(&pragma),
             None if first.is("PRAGMA") => Self::None,
-            None if first.is("CREATE") && !is_temporary(&words) => Self::None,
+            None if first.is("CREATE") && !is_temporary(statement) => Self::None,
             None if first.is_any(&["CREATE", "ATTACH"]) => Self::Essential,
             None => Self::Incidental,
         }
@@ -98,7 +98,8 @@ impl SessionState {
 }
 
 /// Whether the first tokens of a CREATE statement name the temporary database.
-fn is_temporary(words: &[Lexeme<'_>]) -> bool {
+pub fn is_temporary(statement: &str) -> bool {
+    let words: Vec<_> = Scanner::new(statement).take(9).collect();
     let is_schema = |pair: &[Lexeme<'_>]| matches!(pair, [name, dot] if dot.is(".") && name.inner().eq_ignore_ascii_case("temp"));
     let keyword = words.get(1);
     keyword.is_some_and(|it| it.is_any(&["TEMP", "TEMPORARY"])) || words.windows(2).any(is_schema)

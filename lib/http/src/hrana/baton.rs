@@ -5,6 +5,7 @@
 //! one whose expiry [lost no state](Loss). The baton carries this information because the next request may reach
 //! another node.
 
+use ferrolite_client::driver::link::is_temporary;
 use ferrolite_sql_text::lexer::{Token, TokenKind, tokens};
 use ferrolite_sql_text::{TransactionEffect, classify};
 
@@ -70,8 +71,7 @@ impl Loss {
         const COUNTS: [&str; 7] = [
             "insert", "replace", "update", "delete", "with", "drop", "alter",
         ];
-        let mut tokens = tokens(sql);
-        let Some(first) = tokens.next() else {
+        let Some(first) = tokens(sql).next() else {
             return Self::Nothing;
         };
         let creates = first.is_keyword(sql, "create");
@@ -80,12 +80,7 @@ impl Loss {
             || first.is_keyword(sql, "pragma") && is_read_only_pragma(sql)
         {
             Self::Nothing
-        } else if is_one_of(&first, sql, &COUNTS)
-            || creates
-                && !tokens
-                    .next()
-                    .is_some_and(|second| is_one_of(&second, sql, &["temp", "temporary"]))
-        {
+        } else if is_one_of(&first, sql, &COUNTS) || creates && !is_temporary(sql) {
             Self::Counts
         } else {
             Self::Settings
@@ -204,6 +199,7 @@ mod tests {
             ("insert into t values (1)", Loss::Counts),
             ("CREATE TABLE t(a)", Loss::Counts),
             ("CREATE TEMP TABLE t(a)", Loss::Settings),
+            ("CREATE TABLE temp.t(a)", Loss::Settings),
             ("ATTACH 'x' AS y", Loss::Settings),
         ] {
             assert_eq!(Loss::after(sql), left, "{sql}");

@@ -16,6 +16,9 @@ use crate::refusal::Refusal;
 /// The content type of responses. Clients parse an error message only if the type matches exactly.
 pub(crate) const JSON: &str = "application/json";
 
+/// The code for a stream that has lost its session, or some of its state.
+pub(crate) const EXPIRED: &str = "STREAM_EXPIRED";
+
 /// The error result of one request in a stream. The stream remains usable.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct StreamError {

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::protocol::{ENVELOPE_BYTES, Reply};
-use super::session::Session;
+use super::stream::Stream;
 use super::upstream::{Download, Payload, aborted, out_of_memory};
 use crate::execution::read_only::Effect;
 use crate::hrana::error::StreamError;
@@ -33,14 +33,17 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    pub(super) async fn open(session: &mut Session, payload: Payload) -> Result<Self, StreamError> {
+    pub(super) async fn open(stream: &mut Stream, payload: Payload) -> Result<Self, StreamError> {
         let mut cursor = Self {
-            download: session.begin_cursor(&payload).await?,
+            download: stream.begin_cursor(&payload).await?,
             running: Some(payload),
         };
-        let header = cursor.header().await.inspect_err(|_| session.abandon())?;
-        session.set_baton(header.baton);
-        cursor.fill(session).await?;
+        let header = cursor
+            .header()
+            .await
+            .inspect_err(|_| stream.upstream().abandon())?;
+        stream.upstream().baton = Some(header.baton);
+        cursor.fill(stream).await?;
         Ok(cursor)
     }
 
@@ -50,16 +53,16 @@ impl Cursor {
 
     pub(super) async fn fetch(
         &mut self,
-        session: &mut Session,
+        stream: &mut Stream,
         max_count: u32,
     ) -> Result<Reply, StreamError> {
-        self.fill(session).await?;
+        self.fill(stream).await?;
         let length = self.join_lines(max_count);
         let mut memory = self.download.buffer.memory.for_response();
         let capacity = length + 2 * ENVELOPE_BYTES;
         if let Err(refusal) = memory.grow(capacity) {
             if self.is_running() {
-                session.abandon();
+                stream.upstream().abandon();
             }
             return Err(out_of_memory(refusal));
         }
@@ -80,7 +83,7 @@ impl Cursor {
     /// gets `limit` to complete.
     pub(super) async fn close(
         mut self,
-        session: &mut Session,
+        stream: &mut Stream,
         limit: Duration,
     ) -> Result<(), StreamError> {
         let Some(batch) = &self.running else {
@@ -90,19 +93,19 @@ impl Cursor {
             .request
             .statements()
             .all(|sql| Effect::of_first(sql) != Effect::Writes);
-        if only_reads && !session.has_state() {
-            session.abandon();
+        if only_reads && !stream.has_state() {
+            stream.upstream().abandon();
             return Ok(());
         }
         let draining = async {
             while self.is_running() {
                 self.download.buffer.data.clear();
-                self.fill(session).await?;
+                self.fill(stream).await?;
             }
             Ok(())
         };
         timeout(limit, draining).await.unwrap_or_else(|_| {
-            session.abandon();
+            stream.upstream().abandon();
             Err(aborted(
                 "the batch did not complete after its cursor was closed",
             ))
@@ -117,7 +120,7 @@ impl Cursor {
     }
 
     /// Receives until the batch has completed, or the buffer is full and has a whole line.
-    async fn fill(&mut self, session: &mut Session) -> Result<(), StreamError> {
+    async fn fill(&mut self, stream: &mut Stream) -> Result<(), StreamError> {
         let (mut has_line, mut searched) = (false, 0);
         while let Some(batch) = &self.running {
             let bytes = &self.download.buffer.data;
@@ -133,9 +136,9 @@ impl Cursor {
                 .download
                 .receive()
                 .await
-                .inspect_err(|_| session.abandon())?
+                .inspect_err(|_| stream.upstream().abandon())?
             {
-                session.end_cursor(&batch.request).await;
+                stream.end_cursor(&batch.request).await;
                 self.running = None;
             }
         }

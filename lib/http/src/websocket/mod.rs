@@ -1,23 +1,21 @@
 //! Hrana over WebSocket, in versions 1, 2 and 3 with JSON encoding.
 //!
-//! A socket ends at the node that accepted it, which translates its requests to Hrana over HTTP. Both variants therefore
-//! share authorization, forwarding, retries and the resolution of outcomes, and a socket survives leader changes.
-//!
-//! The Rust client's `Driver` cannot take that place. Its protocol cannot act for a client that a certificate or a local socket
-//! identifies, cannot undo a write whose result JSON cannot encode, and needs a round trip for each step of a batch.
+//! A socket ends at the node that accepted it, and survives leader changes.
 //!
 //! The [`dispatcher`] receives [`protocol`] messages from the [`transport`], expands [`stored_sql`], and queues each
-//! request for the [`worker`] of its stream. A worker runs requests and [`cursor`]s in a [`session`] on the leader, which
-//! it reaches [`upstream`]. If that session is lost, a new one gets its [`settings`].
+//! request for the [`worker`] of its [`stream`]. The stream runs it, whole or as a [`cursor`], as one call of the Rust
+//! client's [`Driver`](ferrolite_client::driver::Driver), which guards a lost transaction and restores settings in a new session.
+//!
+//! The driver's link, [`upstream`], is Hrana over HTTP. Both variants therefore share authorization, forwarding, the resolution of
+//! outcomes, and the code that runs a request on the leader.
 
 mod cursor;
 mod dispatcher;
 mod fragmenter;
 mod meter;
 mod protocol;
-mod session;
-mod settings;
 mod stored_sql;
+mod stream;
 mod transport;
 mod upstream;
 mod worker;

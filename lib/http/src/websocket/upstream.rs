@@ -1,9 +1,13 @@
-//! The client side of Hrana over HTTP, with which a stream reaches the leader.
+//! The [`Link`] of a stream's driver: Hrana over HTTP, which the node runs itself or forwards like a request of any client.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolite_client::Error;
+use ferrolite_client::driver::Sql;
+use ferrolite_client::driver::link::{Call, CallError, Contract, Link, TransactionState};
 use ferrolite_memory::Purpose;
+use ferrolite_sql_text::{TransactionEffect, classify};
 use http_body_util::BodyExt;
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -14,16 +18,20 @@ use crate::access::permit::Permit;
 use crate::body::Body;
 use crate::body::budget::Reservation;
 use crate::body::upload::BufferedBody;
-use crate::hrana::error::StreamError;
-use crate::hrana::model::{Request, Sql, Text};
+use crate::hrana::baton::{self, Loss};
+use crate::hrana::error::{EXPIRED, StreamError};
+use crate::hrana::model::{self, Request, Text};
 use crate::hrana::retraction;
-use crate::memory::{Buffer, Footprint};
+use crate::memory::{Buffer, Footprint, OUT_OF_MEMORY};
 use crate::refusal::Refusal;
 use crate::service::{Client, LEADER_TIMEOUT};
+use crate::task::boxed;
 
 pub(super) const PIPELINE: &str = "/v3/pipeline";
 /// Responses up to this size are exempt from the response budget, so that a commit is always acknowledged.
 const FREE_BYTES: usize = 16 << 10;
+/// How long the driver replaces sessions that expire at once. Forwarding has its own wait for a leader.
+const RETRY_DEADLINE: Duration = Duration::from_secs(1);
 
 /// A client whose `hello` was accepted.
 pub(super) struct Login {
@@ -51,20 +59,27 @@ impl Payload {
         }
     }
 
-    pub(super) fn sql(sql: String) -> Self {
+    pub(super) fn sql(sql: &str) -> Self {
         Self::internal(Request::Sequence(Text {
-            sql: Some(Sql(sql.into())),
+            sql: Some(model::Sql(sql.into())),
             sql_id: None,
         }))
     }
 }
 
-/// The outcome of a request after which the session is still open.
-pub(super) struct Exchange {
-    pub(super) result: Result<Reply, StreamError>,
-    pub(super) baton: String,
-    pub(super) is_autocommit: bool,
+/// See the [module](self).
+pub(super) struct Upstream {
+    pub(super) login: Arc<Login>,
+    /// `None` until the leader has opened the session.
+    pub(super) baton: Option<String>,
+    state: Option<TransactionState>,
+    /// An earlier session may have written.
+    has_lost_counts: bool,
 }
+
+/// A batch whose result is streamed.
+#[derive(Clone, Copy)]
+pub(super) struct OpenCursor<'a>(pub(super) &'a Payload);
 
 #[derive(Serialize)]
 struct PipelineRequest<'a> {
@@ -162,26 +177,202 @@ impl Download {
     }
 }
 
-impl Login {
-    /// Runs a request in the session that `baton` identifies, or in a new one.
-    pub(super) async fn exchange(
-        &self,
-        baton: Option<&str>,
+/// Whether a request leaves a transaction open if all its statements succeed.
+pub(super) fn opens(request: &Request) -> bool {
+    let controls = request.statements().filter(|sql| baton::is_control(sql));
+    let effects = controls.map(|sql| classify(sql).transaction);
+    effects.filter(|it| *it != TransactionEffect::None).last() == Some(TransactionEffect::Opens)
+}
+
+impl From<StreamError> for Error {
+    fn from(StreamError { code, message }: StreamError) -> Self {
+        Self::Relayed {
+            code: code.into(),
+            message,
+        }
+    }
+}
+
+impl Link for Upstream {
+    fn state(&self) -> Option<TransactionState> {
+        self.state
+    }
+
+    fn address(&self) -> &str {
+        "the leader"
+    }
+
+    fn retry_deadline(&self) -> Duration {
+        RETRY_DEADLINE
+    }
+
+    async fn connect(&mut self, setup: &[&Sql], _: &Contract) -> Result<(), Error> {
+        if self.has_lost_counts {
+            // For this baton, the leader opens a session that rejects `last_insert_rowid()` instead of returning 0.
+            self.baton = Some(baton::new(Loss::Counts).map_err(StreamError::from)?);
+        }
+        self.state = Some(TransactionState::Idle);
+        for sql in setup {
+            let error = match self.exchange(&Payload::sql(sql.text())).await {
+                Ok(Ok(_)) => continue,
+                // The latest `hello` may have named a user who cannot set it.
+                Ok(Err(_)) => Error::StateLost("a setting is gone"),
+                Err(failure) => failure.into_read_error(),
+            };
+            self.abandon();
+            return Err(error);
+        }
+        Ok(())
+    }
+}
+
+impl Call<Upstream> for &Payload {
+    type Reply = Reply;
+
+    async fn send(
+        &mut self,
+        link: &mut Upstream,
+        _: &Sql,
+        _: &Contract,
+    ) -> Result<Reply, CallError> {
+        let result = link.exchange(self).await?;
+        result.map_err(|error| CallError::Sent(error.into()))
+    }
+}
+
+impl Call<Upstream> for OpenCursor<'_> {
+    type Reply = Download;
+
+    async fn send(
+        &mut self,
+        link: &mut Upstream,
+        _: &Sql,
+        _: &Contract,
+    ) -> Result<Download, CallError> {
+        if link.loss() >= Loss::Settings {
+            // The leader could replace an expired session silently.
+            drop(
+                link.exchange(&Payload::internal(Request::GetAutocommit))
+                    .await?,
+            );
+        }
+        let (baton, batch) = (link.baton.as_deref(), &self.0.request);
+        let request = CursorRequest { baton, batch };
+        let started = link
+            .login
+            .post("/v3/cursor", request, self.0, LEADER_TIMEOUT)
+            .await;
+        let download = started.map_err(|error| link.fail(error))?;
+        if opens(batch) {
+            link.state = Some(TransactionState::Open);
+        }
+        Ok(download)
+    }
+}
+
+impl Upstream {
+    pub(super) fn new(login: Arc<Login>) -> Self {
+        Self {
+            login,
+            baton: None,
+            state: Some(TransactionState::Idle),
+            has_lost_counts: false,
+        }
+    }
+
+    pub(super) fn in_transaction(&self) -> bool {
+        self.state == Some(TransactionState::Open)
+    }
+
+    /// Gives up the session, whose state is no longer known.
+    pub(super) fn abandon(&mut self) {
+        if let Some(baton) = self.take_baton() {
+            self.has_lost_counts = true;
+            tokio::spawn(boxed(Arc::clone(&self.login).close(baton)));
+        }
+    }
+
+    /// Closes the session, which rolls back its transaction.
+    pub(super) async fn close(&mut self) {
+        if let Some(baton) = self.take_baton() {
+            Box::pin(Arc::clone(&self.login).close(baton)).await;
+        }
+    }
+
+    /// Abandons the session if it no longer runs statements.
+    pub(super) async fn probe(&mut self) {
+        let (state, query) = (self.state, Payload::sql("SELECT 1"));
+        match state.is_some() && matches!(self.exchange(&query).await, Ok(Ok(_))) {
+            true => self.state = state,
+            false => self.abandon(),
+        }
+    }
+
+    /// Learns the transaction state after a cursor.
+    pub(super) async fn refresh(&mut self) -> Result<(), CallError> {
+        if self.loss() == Loss::Transaction {
+            return self
+                .exchange(&Payload::internal(Request::GetAutocommit))
+                .await
+                .map(drop);
+        }
+        self.state = Some(TransactionState::Idle);
+        Ok(())
+    }
+
+    fn loss(&self) -> Loss {
+        self.baton
+            .as_deref()
+            .and_then(baton::loss)
+            .unwrap_or_default()
+    }
+
+    /// Ends the session here, and returns its baton if the leader keeps it.
+    fn take_baton(&mut self) -> Option<String> {
+        let is_kept = self.loss() > Loss::Nothing;
+        self.state = None;
+        self.baton.take().filter(|_| is_kept)
+    }
+
+    /// Handles the failure of a whole request.
+    fn fail(&mut self, error: StreamError) -> CallError {
+        // Such a refusal has not touched the session.
+        if error.code == OUT_OF_MEMORY {
+            return CallError::NotSent(error.into());
+        }
+        self.abandon();
+        match error.code == EXPIRED {
+            true => CallError::NotSent(Error::Closed),
+            false => CallError::Sent(error.into()),
+        }
+    }
+
+    /// Runs one request. The inner error is that of a statement.
+    async fn exchange(
+        &mut self,
         payload: &Payload,
-    ) -> Result<Exchange, StreamError> {
+    ) -> Result<Result<Reply, StreamError>, CallError> {
+        let exchanged = self.pipeline(payload).await;
+        exchanged.map_err(|error| self.fail(error))
+    }
+
+    async fn pipeline(
+        &mut self,
+        payload: &Payload,
+    ) -> Result<Result<Reply, StreamError>, StreamError> {
         // If a pipeline started with ROLLBACK, the leader would replace an expired session silently, without its settings.
         let requests = &[
             &Request::GetAutocommit,
             &payload.request,
             &Request::GetAutocommit,
         ];
+        let request = PipelineRequest {
+            baton: self.baton.as_deref(),
+            requests,
+        };
         let mut download = self
-            .post(
-                PIPELINE,
-                PipelineRequest { baton, requests },
-                payload,
-                LEADER_TIMEOUT,
-            )
+            .login
+            .post(PIPELINE, request, payload, LEADER_TIMEOUT)
             .await?;
         while download.receive().await? {}
         let Buffer { data, mut memory } = download.buffer;
@@ -193,12 +384,20 @@ impl Login {
             results: (_, result, state),
         } = serde_json::from_str(&body).map_err(aborted)?;
         let is_autocommit = state.into_result()?.is_autocommit;
+        self.baton = Some(baton);
+        self.state = Some(match is_autocommit {
+            false => TransactionState::Open,
+            true if self.in_transaction() && self.loss() == Loss::Transaction => {
+                TransactionState::Aborted
+            }
+            true => TransactionState::Idle,
+        });
         let place = result.into_result().map(|json| {
             let start = json.get().as_ptr().addr() - body.as_ptr().addr();
             start..start + json.get().len()
         });
         // The reply reuses the buffer. What surrounds it there is longer than its envelope.
-        let result = place.map(|place| {
+        Ok(place.map(|place| {
             body.truncate(place.end);
             body.drain(..place.start);
             Reply {
@@ -206,32 +405,13 @@ impl Login {
                 held: Some(download.held),
                 memory,
             }
-        });
-        Ok(Exchange {
-            result,
-            baton,
-            is_autocommit,
-        })
+        }))
     }
+}
 
-    /// Starts a batch whose result is streamed.
-    pub(super) async fn cursor(
-        &self,
-        baton: Option<&str>,
-        payload: &Payload,
-    ) -> Result<Download, StreamError> {
-        let batch = &payload.request;
-        self.post(
-            "/v3/cursor",
-            CursorRequest { baton, batch },
-            payload,
-            LEADER_TIMEOUT,
-        )
-        .await
-    }
-
+impl Login {
     /// Closes a session. If that fails, it has expired or will expire.
-    pub(super) async fn close(self: Arc<Self>, baton: String) {
+    async fn close(self: Arc<Self>, baton: String) {
         let payload = Payload::internal(Request::Close);
         let request = PipelineRequest {
             baton: Some(&baton),

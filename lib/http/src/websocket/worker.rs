@@ -9,10 +9,10 @@ use tokio::time::{sleep, timeout};
 use super::CLOSE_TIMEOUT;
 use super::cursor::{self, Cursor};
 use super::protocol::{self, Reply};
-use super::session::{EXPIRED, Session};
+use super::stream::Stream;
 use super::transport::{Outbox, Ticket};
 use super::upstream::{Login, Payload};
-use crate::hrana::error::StreamError;
+use crate::hrana::error::{EXPIRED, StreamError};
 use crate::memory::Footprint;
 
 pub(super) enum Work {
@@ -37,7 +37,7 @@ pub(super) struct Job {
 pub(super) struct Worker {
     jobs: mpsc::UnboundedReceiver<Job>,
     outbox: Outbox,
-    session: Session,
+    stream: Stream,
     /// The open cursor, or the error for a fetch.
     cursor: Result<Cursor, StreamError>,
     /// How long an unread cursor may keep its snapshot and locks.
@@ -59,7 +59,7 @@ impl Worker {
             outbox,
             cursor: Err(cursor::not_open()),
             cursor_timeout: login.client.service.context.limits.patience,
-            session: Session::new(login),
+            stream: Stream::new(login),
         }
     }
 
@@ -78,8 +78,8 @@ impl Worker {
                     return;
                 }
                 let outcome = Box::pin(self.perform(job.work, job.login)).await;
-                _transaction =
-                    (self.session.in_transaction()).then(|| self.outbox.transactions.subscribe());
+                _transaction = (self.stream.upstream().in_transaction())
+                    .then(|| self.outbox.transactions.subscribe());
                 let Reply { json, held, memory } = protocol::response(job.request_id, outcome);
                 // A client that does not read gets no further results.
                 let _ = self.outbox.send(json, job.ticket).await;
@@ -91,7 +91,7 @@ impl Worker {
             () = aborted => {}
         }
         drop(self.cursor);
-        self.session.close().await;
+        self.stream.upstream().close().await;
     }
 
     async fn next_job(&mut self) -> Option<Job> {
@@ -103,7 +103,7 @@ impl Worker {
                 EXPIRED,
                 "the cursor has expired due to inactivity",
             ));
-            self.session.abandon();
+            self.stream.upstream().abandon();
         }
         self.jobs.recv().await
     }
@@ -111,16 +111,18 @@ impl Worker {
     async fn perform(&mut self, work: Work, login: Arc<Login>) -> Result<Reply, StreamError> {
         match work {
             Work::Run(payload) => {
-                self.session.log_in(login);
-                let outcome = self.session.run(&payload).await;
-                if outcome.is_err() && !self.jobs.is_empty() {
-                    self.session.guard_requests_after(&payload.request);
+                self.stream.log_in(login);
+                let outcome = self.stream.run(&payload).await;
+                if let Err(error) = &outcome
+                    && !self.jobs.is_empty()
+                {
+                    self.stream.guard_requests_after(&payload.request, error);
                 }
                 outcome
             }
             Work::OpenCursor(payload) => {
-                self.session.log_in(login);
-                self.cursor = Cursor::open(&mut self.session, payload).await;
+                self.stream.log_in(login);
+                self.cursor = Cursor::open(&mut self.stream, payload).await;
                 self.cursor
                     .as_ref()
                     .map(|_| Reply::empty("open_cursor"))
@@ -128,7 +130,7 @@ impl Worker {
             }
             Work::FetchCursor(max_count) => {
                 let cursor = self.cursor.as_mut().map_err(|error| error.clone())?;
-                let fetched = cursor.fetch(&mut self.session, max_count).await;
+                let fetched = cursor.fetch(&mut self.stream, max_count).await;
                 fetched.inspect_err(|error| self.cursor = Err(error.clone()))
             }
             Work::CloseCursor => self
@@ -137,7 +139,7 @@ impl Worker {
                 .map(|()| Reply::empty("close_cursor")),
             Work::Close => {
                 let closed = self.close_cursor().await;
-                self.session.close().await;
+                self.stream.upstream().close().await;
                 closed.map(|()| Reply::empty("close_stream"))
             }
         }
@@ -145,7 +147,7 @@ impl Worker {
 
     async fn close_cursor(&mut self) -> Result<(), StreamError> {
         match std::mem::replace(&mut self.cursor, Err(cursor::not_open())) {
-            Ok(cursor) => cursor.close(&mut self.session, self.cursor_timeout).await,
+            Ok(cursor) => cursor.close(&mut self.stream, self.cursor_timeout).await,
             Err(_) => Ok(()),
         }
     }

@@ -131,3 +131,83 @@ async fn a_repeated_commit_stays_unknown() {
     socket.run("BEGIN").await;
     socket.run("COMMIT").await;
 }
+
+/// Like [`fail_over_after`], with requests that may fail. `UPDATE` rolls back, and only the first leader accepts `PRAGMA query_only = 2`.
+async fn fail_over_after_requests(requests: &[Value]) -> (Arc<Mock>, Socket) {
+    let (leader, follower) = pair();
+    let fails = |rolls_back| Outcome {
+        failure: Some((ferrolite_wire::ErrorCode::FULL, "full")),
+        rolls_back,
+        ..Outcome::default()
+    };
+    leader.on("UPDATE", fails(true));
+    leader.on("CREATE TABLE temp.t(a)", Outcome::default());
+    follower.on("PRAGMA query_only = 2", fails(false));
+    let mut socket = Socket::of(&server(&follower)).await;
+    for request in requests {
+        socket.ask(request.clone()).await;
+    }
+    follower.set_leader(Leader::Here);
+    (follower, socket)
+}
+
+fn sequence(sql: &str) -> Value {
+    json!({"type": "sequence", "stream_id": 1, "sql": sql})
+}
+
+fn batch(sql: &str) -> Value {
+    json!({"type": "batch", "stream_id": 1, "batch": {"steps": [{"stmt": {"sql": sql}}]}})
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_setting_of_the_driver_is_restored() {
+    let settings = [
+        "PRAGMA ferrolite_concurrent = on",
+        "PRAGMA temp.foreign_keys = OFF",
+    ];
+    let (leader, mut socket) = fail_over_after_requests(&[sequence(&settings.join(";"))]).await;
+    socket.run("INSERT").await;
+    assert_eq!(leader.ran(), [settings[0], settings[1], "INSERT"]);
+}
+
+/// An older value of an uncertain setting is not restored either.
+#[tokio::test(start_paused = true)]
+async fn state_that_cannot_be_restored_is_reported_once() {
+    let on = "PRAGMA foreign_keys = ON";
+    for requests in [
+        vec![execute(1, "CREATE TABLE temp.t(a)")],
+        vec![execute(1, "PRAGMA query_only = 2")],
+        vec![execute(1, OFF), batch(on)],
+        vec![execute(1, OFF), sequence(&format!("{on}; wrong"))],
+    ] {
+        let (leader, mut socket) = fail_over_after_requests(&requests).await;
+        let code = socket.error(execute(1, "INSERT")).await;
+        assert_eq!(code, "STREAM_EXPIRED", "{requests:?}");
+        socket.run("INSERT").await;
+        let ran = leader.ran();
+        assert!(!ran.iter().any(|it| it == OFF), "{requests:?}");
+        assert_eq!(ran.iter().filter(|it| *it == "INSERT").count(), 1);
+    }
+}
+
+/// The client may believe in a transaction that a failed script has opened, or that its last request has rolled back.
+#[tokio::test(start_paused = true)]
+async fn a_transaction_is_lost_unless_the_client_has_seen_its_end() {
+    let (begin, state) = (
+        execute(1, "BEGIN"),
+        json!({"type": "get_autocommit", "stream_id": 1}),
+    );
+    for (requests, is_lost) in [
+        (vec![sequence("BEGIN; wrong")], true),
+        (vec![begin.clone(), execute(1, "UPDATE")], true),
+        (vec![begin.clone(), batch("UPDATE")], true),
+        (vec![begin.clone(), batch("COMMIT")], false),
+        (vec![begin, batch("UPDATE"), state.clone()], false),
+    ] {
+        let (_, mut socket) = fail_over_after_requests(&requests).await;
+        let answer = socket.ask(execute(1, "INSERT")).await;
+        let has_expired = answer["error"]["code"] == "STREAM_EXPIRED";
+        let is_open = socket.ok(state.clone()).await["is_autocommit"] == false;
+        assert_eq!((has_expired, is_open), (is_lost, is_lost), "{requests:?}");
+    }
+}
