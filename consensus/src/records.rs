@@ -5,17 +5,27 @@
 
 use alloc::{collections::BTreeMap, string::String, sync::Arc, vec::Vec};
 use bytes::BufMut;
+use core::fmt;
 
 use crate::codec::{DecodeError, Reader};
 use crate::configuration::ConfigurationError;
 use crate::entry::NodeId;
 
 /// Text values by owner and name. The owner is a member, whose records end with its membership, or [`Records::CLUSTER`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Records(
     /// Shared, because drivers copy and compare configurations often. `None` if there is no record.
     Option<Arc<BTreeMap<(NodeId, String), String>>>,
 );
+
+/// Omits the values, which may be secret.
+impl fmt::Debug for Records {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list()
+            .entries(self.iter().map(|(owner, name, _)| (owner, name)))
+            .finish()
+    }
+}
 
 impl Records {
     /// The owner of the records that belong to no member.

@@ -32,7 +32,9 @@ use tokio::sync::Semaphore;
 use self::files::FileScheme;
 pub(crate) use self::handshake::{explain_tls_error, has_certificate};
 use self::managed::ManagedScheme;
-pub(crate) use self::secured::{Admission, Standing, is_private, next_removal, without_secret};
+pub(crate) use self::secured::{
+    Admission, SECRET_FILE, Standing, is_private, next_removal, without_secret,
+};
 pub(crate) use self::setup::Setup;
 pub(crate) use self::watch::WatchGuard;
 use self::watch::Watches;

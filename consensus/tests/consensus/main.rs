@@ -18,6 +18,7 @@ mod invalid_input;
 mod join_order;
 mod lost_tail;
 mod quorum;
+mod records;
 mod replaced_node;
 mod scenarios;
 #[cfg(feature = "serde")]

@@ -18,7 +18,9 @@ use ferrolite_wal::backend::Backend;
 use ferrolite_wire::{Secret, TrustAction};
 use tokio::net::TcpStream;
 
-pub(crate) use self::secured::{Admission, Standing, is_private, next_removal, without_secret};
+pub(crate) use self::secured::{
+    Admission, SECRET_FILE, Standing, is_private, next_removal, without_secret,
+};
 use self::secured::{Secured, is_managed};
 use crate::error::Error;
 use crate::options::Options;

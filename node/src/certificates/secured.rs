@@ -10,6 +10,9 @@ use crate::error::Error;
 /// The cluster's record of managed trust. It has private keys, so it goes only to members.
 pub(super) const STATE_RECORD: &str = "private.trust";
 
+/// The file in which a node leaves the secret that it has generated.
+pub(crate) const SECRET_FILE: &str = "secret";
+
 /// An inbound connection whose handshake is complete.
 pub(crate) struct Secured {
     pub(crate) socket: Socket,

@@ -13,14 +13,11 @@ use tokio::sync::Semaphore;
 
 use super::files::FileScheme;
 use super::managed::ManagedScheme;
-use super::secured::is_managed;
+use super::secured::{SECRET_FILE, is_managed};
 use super::stored::{self, Stored};
 use super::{CertificateSource, Certificates, Scheme};
 use crate::error::Error;
 use crate::options::Options;
-
-/// The file in which a node leaves the secret that it has generated.
-const SECRET_FILE: &str = "secret";
 
 /// What the operator has given a node, checked before its data directory is opened.
 #[derive(Debug)]
@@ -162,6 +159,14 @@ impl Setup {
         };
         if let Some(Err(error)) = configuration.map(|it| certificates.adopt(id, it, root)) {
             log::warn!(error:%; "cannot update the node's record of trust");
+        }
+        if !certificates.are_required() {
+            let until = if is_optional {
+                "it is restarted without --tls-optional"
+            } else {
+                "all members have the secret"
+            };
+            log::warn!("this node accepts plaintext, and is unprotected, until {until}");
         }
         Ok(Some(Arc::new(certificates)))
     }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use ferrolite_wire::Secret;
 
 use super::NodeBuilder;
-use crate::certificates::Setup;
+use crate::certificates::{SECRET_FILE, Setup};
 use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::storage::identity::is_data_directory;
@@ -91,6 +91,13 @@ impl NodeBuilder {
         directory: &DataDirectory,
         listeners: &[Listener],
     ) -> Result<(), Error> {
+        let left = directory.path().join(SECRET_FILE);
+        if directory.is_encrypted() && setup.protects() && left.is_file() {
+            return Err(Error::Setting(format!(
+                "{} is not encrypted, so a thief of the disk could join the cluster; move it to a safe place",
+                left.display()
+            )));
+        }
         if self.tls_optional && !setup.protects() {
             return Err(Error::Options(
                 "optional TLS requires a certificate or a cluster secret".to_owned(),

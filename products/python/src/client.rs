@@ -157,6 +157,10 @@ impl Client {
         Ok(all.into_iter().map(|it| it.name).collect())
     }
 
+    fn invite(&self, py: Python<'_>, validity: f64) -> PyResult<String> {
+        wait(py, self.get()?.invite(seconds(validity)?))
+    }
+
     fn drop_database(&self, py: Python<'_>, name: &str) -> PyResult<()> {
         wait(py, self.get()?.drop_database(name))
     }

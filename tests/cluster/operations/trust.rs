@@ -112,6 +112,9 @@ async fn an_invited_node_is_encrypted_and_serves_the_shell_and_the_proxy() {
     );
     assert!(cluster.node(2).terminate().await.success());
     let directory = cluster.node(2).directory.clone();
+    std::fs::write(directory.join("secret"), &secret).unwrap();
+    let mut serve = cluster.node(2).command();
+    assert!(usage_error(serve.args(encrypted)).await.contains("move it"));
     run(
         "",
         "",

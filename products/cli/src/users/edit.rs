@@ -106,7 +106,8 @@ pub(super) async fn apply(client: &Client, command: UserCommand) -> Result<Summa
             let issued = issued.await.map_err(failed)?;
             for (file, text) in [
                 ("key.pem", issued.key),
-                ("cert.pem", issued.certificate),
+                // The `dqlite` shell takes its CA from this file.
+                ("cert.pem", issued.certificate + &issued.authority),
                 ("ca.pem", issued.authority),
             ] {
                 let file = crate::private::file()

@@ -191,6 +191,7 @@ struct Kept {
     recorded: Vec<RecordedSetting>,
     /// The option for the encryption key, with a leading space.
     key: String,
+    has_secret: bool,
 }
 
 impl Kept {
@@ -201,7 +202,11 @@ impl Kept {
             Vec::new()
         });
         let key = key.option();
-        Self { recorded, key }
+        Self {
+            recorded,
+            key,
+            has_secret: directory.path().join("trust").exists(),
+        }
     }
 
     fn arguments(&self) -> impl Iterator<Item = &String> {
@@ -235,6 +240,9 @@ impl Kept {
         let find = |name| self.recorded.iter().find(|setting| setting.name == name);
         for (name, title) in [("tls", "TLS"), ("backup", "backup")] {
             match find(name) {
+                None if name == "tls" && self.has_secret => println!(
+                    "The cluster keeps its secret. Give every node but the first --secret-file, and commands a client string."
+                ),
                 None => println!(
                     "The directory has no record of {title} options. If the cluster used any, add them to every command."
                 ),
@@ -248,7 +256,7 @@ impl Kept {
             println!(
                 "Each node needs a certificate for its own address: install it at these paths, or change them."
             );
-        } else if has_other_nodes {
+        } else if has_other_nodes && !self.has_secret {
             println!(
                 "If the cluster has users, a joining node needs an administrator's FERROLITE_USER and FERROLITE_PASSWORD."
             );

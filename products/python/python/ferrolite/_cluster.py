@@ -214,6 +214,10 @@ class ClusterMethods:
         """Returns the names of the cluster's databases."""
         return self._client().databases()
 
+    def invite(self, validity: float = 3600) -> str:
+        """Returns an invitation that admits one node within validity seconds, as Node(secret=...)."""
+        return self._client().invite(validity)
+
     def drop_database(self, name: str) -> None:
         """Deletes a database of the cluster."""
         self._client().drop_database(name)
