@@ -135,7 +135,7 @@ pub const STEPS: &[Step] = &[
     step("EventSource",                Alone,      TestBuild, Changed(40, &["lib/http/src/changes", "node/src/changes", "tests/clients/page/event-source"])),
     step("dropped packets",            Alone,      TestBuild, Changed(120, &["lib/socket", "node/src/peers", "lib/http/src/forward", "tests/faults/network"])),
     step("wrong dates",                Alone,      TestBuild, Changed(40, &["lib/tls", "node/src/certificates", "tests/faults/dates"])),
-    step("embedded replicas",          Alone,      TestBuild, Changed(90, &["lib/http/src/replicas", "node/src/sessions/replica_histories", "tests/clients/http/replica"])),
+    step("embedded replicas",          Alone,      TestBuild, Changed(90, &["lib/http/src/replicas", "node/src/sessions/deletion", "tests/clients/http/replica"])),
     step("backups",                    Alone,      TestBuild, Changed(180, &["lib/backup", "node/src/backup", "tests/faults/backup"])),
     step("real input",                 Alone,      TestBuild, Changed(120, &["products/cli/src/shell/import", "products/cli/src/transfer", "node/src/sessions/import", "lib/text", "tests/clients/real-input"])),
     step("full disks",                 Alone,      TestBuild, Changed(90, &["wal/src", "pager/src", "node/src/storage", "tests/faults/full-disk"])),
