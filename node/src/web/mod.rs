@@ -38,7 +38,7 @@ use crate::users::{Caller, Users};
 
 /// The response to HTTP requests if the node has no server.
 pub(crate) const DISABLED: &str =
-    "HTTP is disabled on this node; use a dqlite client, or run `ferrolite settings unset no-http`";
+    "HTTP is disabled by --no-http; use a dqlite client, or run `ferrolite settings unset no-http`";
 
 /// The HTTP server of a node.
 pub(crate) struct Web {

@@ -150,7 +150,7 @@ async fn has_effect(cluster: &Cluster, address: &str, name: &str) {
         "max-transaction-mib" => {
             let rows = "(VALUES (1), (2), (3), (4))";
             fails(
-                &format!("CREATE TABLE big AS SELECT randomblob(900000) FROM {rows}"),
+                &format!("INSERT INTO t SELECT randomblob(900000) FROM {rows}"),
                 "transaction too large",
             )
             .await;

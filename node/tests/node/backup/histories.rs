@@ -193,7 +193,9 @@ async fn a_fork_is_found_after_the_log_was_truncated() {
     let machine = Machine::new().await;
     machine.run("original", config(&machine.bucket), 1).await;
     for (name, is_fork) in [("original", false), ("copy", true)] {
-        let node = start(&Node::builder(1, "127.0.0.1:0", machine.path(name)).bootstrap()).await;
+        let builder = Node::builder(1, "127.0.0.1:0", machine.path(name));
+        let builder = builder.bootstrap().without_backup();
+        let node = start(&builder).await;
         let client = crate::support::client(node.address()).await;
         insert(&client, if is_fork { 40 } else { 5 }).await;
         drop_and_erase(&client, &machine.path(name)).await;
@@ -201,13 +203,11 @@ async fn a_fork_is_found_after_the_log_was_truncated() {
         if is_fork {
             // Give the copy a later term than any in the backup, so that terms reveal nothing.
             for _ in 0..3 {
-                let node =
-                    start(&Node::builder(1, "127.0.0.1:0", machine.path(name)).bootstrap()).await;
+                let node = start(&builder).await;
                 insert(&crate::support::client(node.address()).await, 1).await;
                 node.shutdown().await.unwrap();
             }
-            let node =
-                start(&Node::builder(1, "127.0.0.1:0", machine.path(name)).bootstrap()).await;
+            let node = start(&builder).await;
             drop_and_erase(
                 &crate::support::client(node.address()).await,
                 &machine.path(name),
@@ -290,8 +290,8 @@ async fn a_drop_leaves_no_gap() {
 #[tokio::test(flavor = "multi_thread")]
 async fn commit_times_survive_a_leader_change() {
     let machine = Machine::new().await;
-    let without_backup = Node::builder(1, "127.0.0.1:0", machine.path("original"));
-    let node = start(&without_backup).await;
+    let builder = Node::builder(1, "127.0.0.1:0", machine.path("original"));
+    let node = start(&builder.without_backup()).await;
     let client = crate::support::client(node.address()).await;
     let mut moments = Vec::new();
     for _ in 0..3 {

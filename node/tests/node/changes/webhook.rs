@@ -531,7 +531,7 @@ async fn ignored_databases_are_reported() {
     let refusal = posting.clone().start().await.unwrap_err().to_string();
     assert!(refusal.contains(r#""database": "app""#), "{refusal}");
 
-    let node = start(&plain).await;
+    let node = start(&plain.change_setting("cdc-config")).await;
     let writer = client(node.address()).await.with_database("default");
     run(&writer, USERS).await;
     node.stop().await;

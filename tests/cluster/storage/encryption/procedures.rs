@@ -73,9 +73,9 @@ async fn nodes_are_encrypted_rekeyed_and_decrypted_while_the_cluster_serves() {
                 );
                 cluster.node(id).start(&[]).await;
             } else {
-                cluster.node(id).start(&key.option()).await;
+                let options = [&key.option()[..], &["--backup-plaintext"]].concat();
+                cluster.node(id).start(&options).await;
                 assert_eq!(unencrypted(&directory), [directory.join("notes")]);
-                assert!(cluster.node(id).log().contains("the backup is not"));
             }
             cluster.settled().await;
             if id == 1 && step == "start" {
