@@ -26,7 +26,7 @@ use ferrolite_wire::Value;
 use ferrolite_wire::run::{Column, ResultPart, Summary};
 
 pub use self::interrupt::Interrupt;
-use self::native::{Native, Run};
+use self::native::Native;
 pub use self::sql::Sql;
 use crate::connection::TransactionState;
 use crate::contract::carried::Carried;
@@ -126,7 +126,7 @@ impl Driver {
     /// Returns [`Error::Server`] if the statement fails, and the errors that the [module](self) describes.
     pub async fn run(&mut self, sql: &Sql, runs: u64, params: Vec<Value>) -> Result<ResultPart> {
         self.settle().await;
-        let Some(mut part) = self.call(sql, Run(sql.run(runs, params))).await? else {
+        let Some(mut part) = self.call(sql, sql.run(runs, params)).await? else {
             return Ok(ResultPart::without_rows(Summary {
                 last_insert_id: self.link.last_insert_id,
                 rows_affected: 0,

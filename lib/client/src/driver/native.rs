@@ -55,7 +55,8 @@ impl Native {
         let restored = async {
             let db = open(&mut session).await?;
             for sql in setup {
-                let (connection, request) = (&mut session.connection, &mut sql.run(1, Vec::new()));
+                let (connection, request) =
+                    (&mut session.connection, &mut sql.run(1, Vec::new()).0);
                 send(connection, db, sql, request, contract, &self.interrupt).await?;
             }
             Ok(())
@@ -140,7 +141,7 @@ impl Link for Native {
 }
 
 /// A RUN request.
-pub(super) struct Run(pub(super) Request);
+pub struct Run(pub(super) Request);
 
 impl Call<Native> for Run {
     type Reply = ResultPart;

@@ -8,6 +8,7 @@ use ferrolite_sql_text::statements;
 use ferrolite_sql_text::transaction::Control;
 use ferrolite_wire::{Request, Value};
 
+use super::native::Run;
 use crate::sql::pragma::Assignment;
 use crate::sql::state::SessionState;
 use crate::sql::{Effect, Outline};
@@ -169,13 +170,15 @@ impl Sql {
         self.0.outline.effect == Effect::Read
     }
 
-    pub(super) fn run(&self, runs: u64, params: Vec<Value>) -> Request {
-        Request::Run {
+    /// The statement as a [call](super::link::Call) in dqlite's protocol.
+    #[doc(hidden)]
+    pub fn run(&self, runs: u64, params: Vec<Value>) -> Run {
+        Run(Request::Run {
             db: 0,
             sql: self.text().to_owned(),
             runs,
             params,
-        }
+        })
     }
 
     /// The number of statements, which exceeds 1 only for a [script](Self::atomic_script).

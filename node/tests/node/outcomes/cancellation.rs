@@ -465,6 +465,10 @@ async fn calls_of_a_driver() {
             it.0.client().driver().await?.close().await;
             run_on(&mut it.0, RETURNING).await?;
             run_on(&mut it.0, ROWS).await?;
+            {
+                let sql = Sql::new(PAIR);
+                it.0.call(&sql, sql.run(1, Vec::new())).await?
+            };
             it.0.client().shell_driver().await?.session().await?;
             it.0.client().stale(Staleness::Unlimited).shell_driver().await?;
             match it.0.describe(ROWS).await {
