@@ -185,7 +185,6 @@ INSERT INTO t VALUES (1, 'b', 0), (3, 'c', NULL), (4, 'b', 0) ON CONFLICT DO UPD
 CREATE TABLE log(id INT UNIQUE); CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT OR IGNORE INTO log VALUES (1); END;
 INSERT INTO t VALUES (2, 'a', 0), (5, 'e', 0), (6, 'f', 0) ON CONFLICT DO UPDATE SET n = n + 10; SELECT * FROM t;
 -- @ the INTEGER key of a table WITHOUT ROWID is checked first
--- differs when temporary: the order of the keys, which SQLite does not specify, is corrected only for permanent tables
 CREATE TABLE t(id INTEGER PRIMARY KEY, code TEXT UNIQUE, n INT) WITHOUT ROWID; INSERT INTO t VALUES (1, 'a', 0), (2, 'b', 0);
 INSERT INTO t VALUES (1, 'b', 0) ON CONFLICT DO UPDATE SET n = 1; SELECT * FROM t;
 -- @ a partial index on a child key is a conflict target
@@ -194,7 +193,6 @@ PRAGMA foreign_keys = ON; CREATE TABLE t(code INT UNIQUE, up INT REFERENCES t(co
 CREATE UNIQUE INDEX high ON t(up) WHERE up > 5;
 INSERT INTO t VALUES (8, 7, 0) ON CONFLICT (up) WHERE up > 5 DO UPDATE SET code = 7, n = 1; SELECT * FROM t;
 -- @ a partial index is preferred to an older constraint as a conflict target
--- accepts when temporary: the index of a temporary table is stored on +up
 PRAGMA foreign_keys = ON; CREATE TABLE t(code INT UNIQUE, up INT UNIQUE REFERENCES t(code)); INSERT INTO t VALUES (1, 1);
 CREATE UNIQUE INDEX high ON t(up) WHERE up > 5;
 INSERT INTO t VALUES (2, 1) ON CONFLICT (up) WHERE up > 5 DO UPDATE SET code = 1;

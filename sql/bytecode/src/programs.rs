@@ -38,14 +38,28 @@ impl Handle for Box<Statement> {
 
 /// Whether `test` holds for a program or for one that it calls.
 pub fn any(program: &PreparedProgram, test: &impl Fn(&PreparedProgram) -> bool) -> bool {
-    test(program)
-        || instructions(program).any(|instruction| match instruction {
-            Insn::Program {
-                program: Subprogram::PreparedProgram(called),
-                ..
-            } => any(called, test),
-            _ => false,
-        })
+    test(program) || called(program).any(|it| any(it, test))
+}
+
+/// Returns the programs that a program calls, without the recursive calls.
+pub(crate) fn called(program: &PreparedProgram) -> impl Iterator<Item = &PreparedProgram> {
+    instructions(program).filter_map(|it| match it {
+        Insn::Program {
+            program: Subprogram::PreparedProgram(called),
+            ..
+        } => Some(&**called),
+        _ => None,
+    })
+}
+
+/// Returns a statement and the programs that it calls. Each has one caller that owns it.
+pub fn all(statement: &PreparedProgram) -> impl Iterator<Item = &PreparedProgram> {
+    let (mut first, mut open) = (Some(statement), Vec::new());
+    std::iter::from_fn(move || {
+        let program = first.take().or_else(|| open.pop())?;
+        open.extend(called(program));
+        Some(program)
+    })
 }
 
 /// Returns the instructions of a program in the order of their addresses.

@@ -59,7 +59,7 @@ use ferrolite_sql_functions as functions;
 use ferrolite_sql_optimizer::access_paths::statistics;
 use ferrolite_sql_runtime::context;
 use ferrolite_sql_schema::foreign_keys::self_referencing::Tree;
-use ferrolite_sql_schema::foreign_keys::{refused_actions, replace_reinsert};
+use ferrolite_sql_schema::foreign_keys::{refused_actions, replace_reinsert, returning};
 use ferrolite_sql_schema::{autoincrement, composite_key, create_table_text, without_rowid};
 use ferrolite_sql_syntax::parser::{definition, schema_text};
 use ferrolite_sql_text::lexer::Scanner;
@@ -150,6 +150,7 @@ pub fn finish<S: Handle>(
     statement: S,
     info: &StatementInfo,
 ) -> Result<S> {
+    nested_query::check(client, statement.get().get_program().prepared(), info)?;
     // The edits must see the schema for which the program was compiled.
     let respelled = info.corrections.respells_schema;
     let _respelled = respelled.then(|| Respelled::new(&**client)).transpose()?;
@@ -172,6 +173,7 @@ pub fn finish<S: Handle>(
     let program = statement.get().get_program().prepared();
     if !program.readonly && statement.get().get_query_mode() == QueryMode::Normal {
         keys::verify(program)?;
+        returning::verify(program)?;
     }
     let actions = client.settings().foreign_key_actions();
     temporary_reload::undoable(refused_actions::edit(statement, actions)?)

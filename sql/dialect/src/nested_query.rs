@@ -4,9 +4,11 @@
 //! The subquery has passed through the rules up to `upsert_subquery` as part of its statement, and now passes through the
 //! rest. It is not compiled as one of the engine's own statements, which cannot call the functions of the dialect.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
+use ferrolite_sql_bytecode::{PreparedProgram, programs};
 use ferrolite_sql_corrections::compat::upsert_subquery;
 use ferrolite_sql_corrections::workarounds::canonical_names;
 use ferrolite_sql_corrections::workarounds::evaluation::safe_plan;
@@ -40,7 +42,7 @@ pub(crate) fn prepare(session: &Arc<SessionContext>, sql: &str) -> Result<Option
         return Ok(Some(Statement::new(program, pager, QueryMode::Normal, 0)));
     }
     Ok(
-        safe_plan::with_fallback(|| compile(session, sql))?.inspect(|statement| {
+        safe_plan::with_fallback(|| compile(session, sql, None))?.inspect(|statement| {
             context::with_queries(|programs| {
                 programs.truncate(MAX_PROGRAMS - 1);
                 programs.push(Arc::clone(statement.get_program().prepared()));
@@ -49,12 +51,32 @@ pub(crate) fn prepare(session: &Arc<SessionContext>, sql: &str) -> Result<Option
     )
 }
 
-fn compile(session: &Arc<SessionContext>, sql: &str) -> Result<Option<Statement>> {
+/// Fails if a subquery of an upsert in a statement's programs is invalid. Otherwise only a row that conflicts would reveal that.
+pub(crate) fn check(
+    session: &Arc<SessionContext>,
+    statement: &PreparedProgram,
+    info: &StatementInfo,
+) -> Result {
+    let writing = programs::all(statement).take_while(|_| statement.change_cnt_on);
+    let queries: BTreeSet<&str> = writing.flat_map(upsert_subquery::queries).collect();
+    queries.into_iter().try_for_each(|sql| {
+        let compile = || safe_plan::with_fallback(|| compile(session, sql, Some(info)));
+        session.enter(0, compile).map(drop)
+    })
+}
+
+/// `checked` describes the statement if that is not running yet.
+fn compile(
+    session: &Arc<SessionContext>,
+    sql: &str,
+    checked: Option<&StatementInfo>,
+) -> Result<Option<Statement>> {
     let trace = session.trace.get();
     let (Some(Cmd::Stmt(mut stmt @ Stmt::Select(_))), _) = stages::parse(sql, None)? else {
         return Ok(None);
     };
-    let catalog = Catalog::of(session, *session.attached.home.lock())?;
+    let home = checked.map_or_else(|| *session.attached.home.lock(), |it| it.attached.home);
+    let catalog = Catalog::of(session, home)?;
     let schemas = catalog.home_schemas();
     let overlay = (!session.attached.is_empty())
         .then(|| catalog.overlay())
@@ -74,7 +96,9 @@ fn compile(session: &Arc<SessionContext>, sql: &str) -> Result<Option<Statement>
     if overlay.is_some() {
         let mut info = StatementInfo::default();
         catalog.restore(&mut stmt, &mut info)?;
-        session.attached.note_reads(info.attached.databases);
+        if checked.is_none() {
+            session.attached.note_reads(info.attached.databases);
+        }
     }
     let statement = session.connection.prepare_translated_stmt(stmt, sql)?;
     // The query only reads, so it needs no statement journal.

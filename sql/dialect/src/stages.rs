@@ -26,6 +26,7 @@ use super::attached::{self, Catalog};
 use super::pipeline::{ANALYSIS, INPUT, PARSE, PREPARATION, TEXT};
 use super::rewrites::rewrite;
 use super::statement_info::{self, StatementInfo};
+use super::trigger_bodies;
 
 /// The first statement of a text, and the offset of its end.
 type Parsed = (Option<Cmd>, usize);
@@ -276,13 +277,13 @@ pub(crate) fn for_schema(stmt: &mut Stmt, scope: &Scope<'_>, trace: Option<&Trac
     )
 }
 
-/// Rewrites the body of a temporary trigger when it is created or reloaded.
+/// Rewrites the body of a temporary trigger when it is created or reloaded. Returns whether a command is rejected.
 pub(crate) fn for_temporary_trigger(
     stmt: &mut Stmt,
     schemas: &Schemas,
     validity: Validity,
     trace: Option<&Trace>,
-) -> Result {
+) -> Result<bool> {
     expansion::check(stmt, schemas.visible())?;
     let schema = schemas.of_target(stmt);
     let Stmt::CreateTrigger {
@@ -293,7 +294,7 @@ pub(crate) fn for_temporary_trigger(
         ..
     } = stmt
     else {
-        return Ok(());
+        return Ok(false);
     };
     let mut scope = Scope::of(schemas.visible());
     scope.sources = triggers::scope(schema, tbl_name.name.as_str(), event).sources;
@@ -304,19 +305,10 @@ pub(crate) fn for_temporary_trigger(
         is_interrupted.update(|was| was || matches!(done, Err(LimboError::Interrupt)));
         done
     };
-    // A part that cannot be rewritten remains as written, as in a permanent trigger.
-    for command in commands {
-        if let Some(rewritten) = triggers::as_statement(command.clone(), rewrite) {
-            *command = rewritten;
-        }
-    }
-    if let Some(condition) = when_clause
-        && let Some(rewritten) = triggers::when((**condition).clone(), rewrite)
-    {
-        **condition = rewritten;
-    }
+    let is_rejected =
+        trigger_bodies::rewrite(when_clause.as_deref_mut(), commands, validity, rewrite);
     match is_interrupted.get() {
         true => Err(LimboError::Interrupt),
-        false => Ok(()),
+        false => Ok(is_rejected),
     }
 }

@@ -251,7 +251,7 @@ fn misordered_tables(schema: &Schema) -> BTreeSet<String> {
         let own = rank(schema, index);
         let indexes = schema.get_indices(MAIN, &index.table_name);
         let mut earlier = indexes.take_while(|it| it.name != index.name);
-        own < Rank::Constraint && earlier.any(|it| rank(schema, it) > own)
+        own.1 < Rank::Constraint && earlier.any(|it| rank(schema, it) > own)
     };
     let keys = schema.indexes(MAIN).filter(|it| it.unique);
     keys.filter(is_late)
@@ -268,17 +268,26 @@ enum Rank {
     Constraint,
 }
 
-fn rank(schema: &Schema, index: &Index) -> Rank {
+/// The keys with REPLACE follow all others.
+fn rank(schema: &Schema, index: &Index) -> (bool, Rank) {
     let table = || schema.get_btree_table(MAIN, &index.table_name);
-    if !index.name.starts_with("sqlite_autoindex_") {
+    let rank = if !without_rowid::is_automatic(index) {
         Rank::Created
-    } else if index.on_conflict != Some(ResolveType::Replace)
-        && table().is_some_and(|it| without_rowid::is_integer_key(&it, index))
-    {
+    } else if table().is_some_and(|it| without_rowid::is_integer_key(&it, index)) {
         Rank::IntegerKey
     } else {
         Rank::Constraint
-    }
+    };
+    (index.on_conflict == Some(ResolveType::Replace), rank)
+}
+
+/// Returns the indexes of INTEGER keys that SQLite checks before another constraint of their table.
+pub(crate) fn early_keys(schema: &Schema) -> impl Iterator<Item = &Arc<Index>> {
+    schema.indexes(MAIN).filter(|index| {
+        let table = || schema.get_btree_table(MAIN, &index.table_name);
+        rank(schema, index).1 == Rank::IntegerKey
+            && table().is_some_and(|it| it.unique_sets.len() > 1)
+    })
 }
 
 /// Returns the triggers that need rewriting, with the names under which the engine keeps them.

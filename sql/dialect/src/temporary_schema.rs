@@ -36,6 +36,7 @@ use turso_parser::ast::{Name, QualifiedName, Stmt, TriggerTime};
 use super::temporary_reload::Reload;
 use super::{SessionContext, stages, temporary_triggers, temporary_views};
 use crate::ddl::new_objects;
+use crate::stored_ast::early_keys;
 
 /// Runs before a client's statement is compiled.
 pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -> Result {
@@ -220,7 +221,8 @@ fn for_writes(
         hidden_keys,
         defers_keys: has_keys && client.defers_keys(),
         lifts_restrict: has_keys && defer_pragma::lifts_restrict(client),
-        corrects_tables: !table_stage::corrected(own, None)?.is_empty(),
+        corrects_tables: !table_stage::corrected(own, None)?.is_empty()
+            || early_keys(own).next().is_some(),
         has_carriers: client.is_on(settings::RECURSIVE_TRIGGERS),
         has_stand_ins: own
             .triggers(MAIN)
@@ -314,6 +316,13 @@ fn plan_reload<'a>(
     let mut schema = with_keys(corrections, own)?;
     let table_of =
         |schema: &Schema, name: &str| schema.get_btree_table(MAIN, name).ok_or_else(|| lost(name));
+    // The engine checks the newest constraint first, and pairs the constraints of a table with the rows of their indexes in order.
+    let early: Vec<_> = early_keys(own).collect();
+    let mut rows: Vec<_> = rows.iter().collect();
+    rows.sort_by_key(|row| {
+        let name = row.get(1).and_then(Value::to_text).unwrap_or_default();
+        early.iter().any(|it| it.name.eq_ignore_ascii_case(name))
+    });
     // A trigger is on a permanent table unless a temporary one of that name existed before it.
     let mut older = Vec::new();
     for row in rows {
@@ -331,7 +340,17 @@ fn plan_reload<'a>(
             }
             ("table", _) => {
                 older.push(name);
-                reload.table(table_of(&schema, name)?);
+                let mut table = table_of(&schema, name)?;
+                let key = early
+                    .iter()
+                    .find(|it| it.table_name.eq_ignore_ascii_case(name));
+                if let Some(key) = key.and_then(|it| it.columns.first()) {
+                    Arc::make_mut(&mut table).unique_sets.sort_by_key(|set| {
+                        let mut columns = set.columns.iter();
+                        columns.all(|it| it.name.eq_ignore_ascii_case(&key.name))
+                    });
+                }
+                reload.table(table);
             }
             ("index", sql) => {
                 reload.index(name, table, root_page.as_int().unwrap_or_default(), sql);
@@ -420,7 +439,9 @@ fn corrected_trigger(
     let mut stmt = ferrolite_sql_syntax::parser::definition(sql).ok_or_else(|| lost(name))?;
     match corrections.expanded.iter().find(|(other, _)| other == name) {
         Some((_, expanded)) => stmt.clone_from(expanded),
-        None => stages::for_temporary_trigger(&mut stmt, schemas, Validity::AnySchema, trace)?,
+        None => {
+            stages::for_temporary_trigger(&mut stmt, schemas, Validity::AnySchema, trace)?;
+        }
     }
     let mut trigger = parent_affinity::trigger_of(name, stmt, String::new())?;
     if corrections.trees == TriggerForm::ExactlyNamed {

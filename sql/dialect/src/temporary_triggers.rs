@@ -3,7 +3,8 @@
 //! The engine keeps the AST of a temporary trigger across schema changes, so the rules leave the views in it alone. If
 //! the engine expanded them itself, no rule would reach their queries, and their compilation could not be interrupted.
 //! Before each write, a trigger that names a view is therefore [loaded](super::temporary_schema) with its views
-//! expanded. So is one that names a virtual table, or whose WHEN may name a [hidden table](when_tables).
+//! expanded. So is one that names a virtual table, whose WHEN may name a [hidden table](when_tables), or that has a command which
+//! the rules reject.
 
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ use super::stages;
 /// This many queries compile in milliseconds. Each query of a large expansion has one interrupt point.
 const MAX_UNINTERRUPTED_QUERIES: usize = 250;
 
-/// Returns the temporary triggers that name a view or a hidden table, rewritten for the current schema.
+/// Returns the temporary triggers whose rewriting depends on the schema, rewritten for the current one.
 pub(crate) fn expanded(client: &SessionContext, schemas: &Schemas) -> Result<ExpandedTriggers> {
     let (Some(own), Some(identity)) = (schemas.temporary(), schemas.overlay_identity()) else {
         return Ok(ExpandedTriggers::default());
@@ -39,10 +40,7 @@ pub(crate) fn expanded(client: &SessionContext, schemas: &Schemas) -> Result<Exp
         return Ok(Arc::clone(triggers));
     }
     let mut triggers = Vec::new();
-    for trigger in own
-        .triggers(MAIN)
-        .filter(|it| depends_on_schema(it, schemas))
-    {
+    for trigger in own.triggers(MAIN) {
         let stmt = expand(client, trigger, schemas)?;
         triggers.extend(stmt.map(|stmt| (trigger.name.clone(), stmt)));
     }
@@ -76,7 +74,7 @@ fn depends_on_schema(trigger: &Trigger, schemas: &Schemas) -> bool {
 /// The engine receives the result as text, so its parser limits the depth of expressions. Beyond that limit, the engine expands the views
 /// itself if that takes milliseconds, and otherwise the trigger fails when it fires.
 ///
-/// Returns `None` to leave the views to the engine. An expansion that is too large is rejected with the firing statement.
+/// Returns `None` to leave the trigger and its views to the engine. An expansion that is too large is rejected with the firing statement.
 fn expand(client: &SessionContext, trigger: &Trigger, schemas: &Schemas) -> Result<Option<Stmt>> {
     let Some(mut stmt) = parser::definition(&trigger.sql) else {
         return Ok(None);
@@ -84,9 +82,9 @@ fn expand(client: &SessionContext, trigger: &Trigger, schemas: &Schemas) -> Resu
     let trace = client.trace.get();
     let rewrite = || stages::for_temporary_trigger(&mut stmt, schemas, Validity::ThisSchema, trace);
     match work_limit::interruptible(rewrite) {
-        Ok(()) => {}
+        Ok(is_rejected) if is_rejected || depends_on_schema(trigger, schemas) => {}
         Err(LimboError::Interrupt) => return Err(LimboError::Interrupt),
-        Err(_) => return Ok(None),
+        _ => return Ok(None),
     }
     let text = stmt.to_string();
     Ok(if SqliteDialect.parse(&text).is_ok() {

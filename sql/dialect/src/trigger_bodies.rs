@@ -15,7 +15,9 @@ use std::cell::Cell;
 
 use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_syntax::ast::triggers::{as_statement, scope, when};
+use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::edits::build;
+use ferrolite_sql_syntax::stage::rewrite::Validity;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{Schema, Trigger};
 use limbo_core::{Dialect, LimboError, SqliteDialect};
@@ -41,7 +43,7 @@ pub(crate) fn as_written(trigger: &Trigger) -> Option<Trigger> {
     })
 }
 
-/// Returns the trigger with rewritten ASTs. A command that a rule rejects fails with that error when it is reached.
+/// Returns the trigger with rewritten ASTs.
 pub(crate) fn rewritten(
     trigger: &Trigger,
     schema: &Schema,
@@ -49,31 +51,49 @@ pub(crate) fn rewritten(
 ) -> Option<Trigger> {
     let mut trigger = as_written(trigger)?;
     let scope = scope(schema, &trigger.table_name, &trigger.event);
+    let act = |stmt: &mut Stmt| super::stages::for_schema(stmt, &scope, trace);
+    rewrite(
+        trigger.when_clause.as_mut(),
+        &mut trigger.commands,
+        Validity::ThisSchema,
+        act,
+    );
+    Some(trigger)
+}
+
+/// Applies `act` to the parts of a trigger. If the result is for this schema only, a command that it rejects fails with that error
+/// when it is reached. Returns whether there is such a command.
+pub(crate) fn rewrite(
+    condition: Option<&mut Expr>,
+    commands: &mut Vec<TriggerCmd>,
+    validity: Validity,
+    act: impl Fn(&mut Stmt) -> Result,
+) -> bool {
+    let mut is_rejected = false;
     let rejection = Cell::new(None);
-    let rewrite = |stmt: &mut Stmt| {
-        super::stages::for_schema(stmt, &scope, trace)
-            .inspect_err(|error| rejection.set(Some(raising(error))))
-    };
-    if let Some(condition) = trigger
-        .when_clause
-        .clone()
-        .and_then(|one| when(one, rewrite))
+    let rewrite =
+        |stmt: &mut Stmt| act(stmt).inspect_err(|error| rejection.set(Some(raising(error))));
+    if let Some(condition) = condition
+        && let Some(rewritten) = when(condition.clone(), rewrite)
     {
-        trigger.when_clause = Some(condition);
+        *condition = rewritten;
     }
-    for mut written in std::mem::take(&mut trigger.commands) {
+    for mut written in std::mem::take(commands) {
         let command = as_statement(written.clone(), rewrite);
         // The rejected command remains, because the engine reports an invalid one as early as SQLite does.
-        if let Some(failure) = rejection.take() {
-            trigger.commands.push(failure);
+        if let Some(failure) = rejection.take()
+            && matches!(validity, Validity::ThisSchema)
+        {
+            is_rejected = true;
+            commands.push(failure);
             if let TriggerCmd::Insert { upsert, .. } = &mut written {
                 // The engine panics on some of the clauses that are rejected.
                 *upsert = None;
             }
         }
-        trigger.commands.push(command.unwrap_or(written));
+        commands.push(command.unwrap_or(written));
     }
-    Some(trigger)
+    is_rejected
 }
 
 /// Builds the command that fails with an error.

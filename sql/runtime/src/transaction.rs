@@ -228,6 +228,7 @@ pub fn needs_journal(program: &PreparedProgram) -> bool {
         // Only the journal restores the count of deferred foreign key violations.
         Insn::AggStep { .. } | Insn::FkCounter { .. } => true,
         Insn::MustBeInt { .. } => conflict,
+        Insn::TypeCheck { .. } => loops(program),
         _ => is_fallible_call(insn),
     };
     program.needs_stmt_subtransactions.load(Ordering::Relaxed) || contains(program, may_fail)

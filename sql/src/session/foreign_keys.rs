@@ -8,7 +8,7 @@
 //! SQLite counts violations and their resolutions until the end of the statement. The engine does so only for deferred
 //! keys, and fails at once for the others. If a statement fails on a foreign key and a later row might have resolved
 //! the violation, it is therefore run again with all keys deferred. It succeeds if it leaves no new orphan in the
-//! tables that its program writes to, or in their children.
+//! tables that its program writes to, or in their children. The same is done if it might have gone on to a ROLLBACK.
 //!
 //! For deferred keys the engine counts until COMMIT, but through an index it counts only one child per parent. Before a
 //! COMMIT, the parent keys that [may have orphans](dialect) are therefore looked up, and after a COMMIT that fails on a
@@ -29,6 +29,7 @@ use ferrolite_sql_schema::foreign_keys::{defer_pragma, returning};
 use limbo_core::schema::{BTreeTable, ForeignKey};
 use turso_parser::ast::ResolveType;
 
+use super::statement_rollback::aborts;
 use super::{Session, Statement, Step};
 
 impl Session {
@@ -106,26 +107,40 @@ impl Session {
         {
             return Err(error);
         }
-        let tables = keys::written_tables(statement.inner.get_program().prepared());
-        if !dialect::may_resolve_violation(&self.client, statement.inner.get_sql(), &tables) {
+        let program = statement.inner.get_program().prepared();
+        let tables = keys::written_tables(program);
+        let is_autocommit = self.connection.get_auto_commit();
+        let may_fail = keys::may_end_with(program, ResolveType::Fail);
+        let may_roll_back = !is_autocommit && keys::may_end_with(program, ResolveType::Rollback);
+        if !may_roll_back
+            && !dialect::may_resolve_violation(&self.client, statement.inner.get_sql(), &tables)
+        {
             return Err(error);
         }
-        statement.inner.reset_best_effort();
-        self.set_counters(statement.counters);
+        self.rewind(statement);
         if self.budget.has_allowance() {
             // The retry has another program, and scans whole tables.
             return Err(Error::AllowanceExceeded);
         }
-        let is_autocommit = self.connection.get_auto_commit();
         if statement.inner.num_columns() > 0 {
-            return self.retry_returning(statement, &tables);
+            match self.retry_returning(statement, &tables) {
+                // That program does not keep rows after FAIL. A statement that fails returns none.
+                Err(other)
+                    if (may_fail || may_roll_back)
+                        && other.code() & 0xff == code::CONSTRAINT
+                        && is_autocommit == self.connection.get_auto_commit() =>
+                {
+                    self.rewind(statement);
+                }
+                done => return done,
+            }
         }
         if is_autocommit {
             let begun =
                 ferrolite_sql_runtime::transaction::begin(&self.connection, "BEGIN IMMEDIATE");
             begun.map_err(|error| self.explain_write(error))?;
         }
-        let checked = self.run_counted(statement, error, tables, is_autocommit);
+        let checked = self.run_counted(statement, error, tables, is_autocommit, may_fail);
         let changes = self.connection.changes();
         let ended = match is_autocommit {
             true => self.end_counted(checked.is_ok()),
@@ -134,9 +149,15 @@ impl Session {
         if is_autocommit && ended.is_err() {
             self.end_in_engine();
         }
-        checked.and(ended)?;
+        let failure = checked?;
+        ended?;
         self.connection.set_changes(changes);
-        Ok(Step::Done)
+        failure.map_or(Ok(Step::Done), Err)
+    }
+
+    fn rewind(&self, statement: &mut Statement) {
+        statement.inner.reset_best_effort();
+        self.set_counters(statement.counters);
     }
 
     /// Runs a statement with RETURNING to its first row. It [checks](returning) the keys of its `tables` before that.
@@ -154,42 +175,50 @@ impl Session {
         started.map_err(|error| self.explain_write(error))?
     }
 
-    /// Runs a statement in a transaction with all keys deferred. If it makes new orphans, rolls it back and returns `error`.
+    /// Runs a statement in a transaction with all keys deferred. If it makes new orphans, rolls it back and fails with `error`.
+    /// If it `may_fail`, returns the error after which its earlier rows are kept.
     fn run_counted(
         &self,
         statement: &mut Statement,
         error: Error,
         mut tables: Vec<String>,
         commits: bool,
-    ) -> Result<(), Error> {
+        may_fail: bool,
+    ) -> Result<Option<Error>, Error> {
         self.execute_own("SAVEPOINT ferrolite_mend")?;
-        let is_fail = statement.inner.get_program().prepared().resolve_type == ResolveType::Fail;
-        let retry_failed = || {
-            match self.run_deferred(statement, keys_of(&tables, commits)) {
-                // OR FAIL has stopped before the row that might have resolved the violation.
-                Err(other) if is_fail && other.code() & 0xff == code::CONSTRAINT => {
-                    return Err(error);
-                }
-                done => done?,
+        let keeps_rows = |other: &Error| {
+            may_fail
+                && other.code() & 0xff == code::CONSTRAINT
+                && !aborts(other)
+                && !self.connection.get_auto_commit()
+        };
+        let run = |statement: &mut Statement, tables: &[String]| {
+            match self.run_deferred(statement, keys_of(tables, commits)) {
+                Err(other) if keeps_rows(&other) => Ok(Some(other)),
+                // Its rows would precede the check.
+                Ok(Step::Row) => Err(violation()),
+                done => done.map(|_| None),
             }
+        };
+        let retry_failed = || {
+            let failure = run(statement, &tables)?;
             // The program for deferred keys may have further internal triggers.
             tables.extend(keys::written_tables(
                 statement.inner.get_program().prepared(),
             ));
             let left = self.orphans(&tables, commits)?;
-            if !left.is_empty() {
-                // The orphans may date from a time when keys were not enforced.
-                self.roll_back_to("ferrolite_mend")?;
-                if left.exceeds(&self.orphans(&tables, commits)?)? {
-                    return Err(error);
-                }
-                statement.inner.reset()?;
-                self.set_counters(statement.counters);
-                self.run_deferred(statement, keys_of(&tables, commits))?;
+            if left.is_empty() {
+                return Ok(failure);
             }
-            Ok(())
+            // The orphans may date from a time when keys were not enforced.
+            self.roll_back_to("ferrolite_mend")?;
+            if left.exceeds(&self.orphans(&tables, commits)?)? {
+                return Err(error);
+            }
+            self.rewind(statement);
+            run(statement, &tables)
         };
-        let checked: Result<(), Error> = retry_failed();
+        let checked: Result<_, Error> = retry_failed();
         let changes = self.connection.changes();
         if self.connection.get_auto_commit() {
             // The engine has ended the transaction.
@@ -209,14 +238,16 @@ impl Session {
         &self,
         statement: &mut Statement,
         is_counted: impl Fn(&BTreeTable, &ForeignKey) -> bool,
-    ) -> Result<(), Error> {
+    ) -> Result<Step, Error> {
         let defer = |value| {
             self.change(Change {
                 name: settings::DEFER_FOREIGN_KEYS,
                 value,
             });
         };
-        let counted = dialect::take_counted_foreign_keys(&self.client, &is_counted)?;
+        let version = || self.connection.current_schema().schema_version;
+        let before = version();
+        let mut counted = dialect::take_counted_foreign_keys(&self.client, &is_counted)?;
         defer(defer_pragma::FOR_RETRY);
         let is_hidden = |child: &BTreeTable, key: &ForeignKey| {
             dialect::is_passive_key(key) && is_counted(child, key)
@@ -226,11 +257,16 @@ impl Session {
         if done.is_err() {
             statement.inner.reset_best_effort();
         }
+        if version() != before {
+            // A ROLLBACK has brought back the committed schema.
+            counted.clear();
+        }
         let restored = dialect::restore_foreign_keys(&self.client);
         let restored = restored.and(dialect::put_back_foreign_keys(&self.connection, counted));
         defer(0);
-        done?;
-        Ok(restored?)
+        let step = done?;
+        restored?;
+        Ok(step)
     }
 
     /// Ends a transaction whose foreign keys were checked here, bypassing the engine's check.

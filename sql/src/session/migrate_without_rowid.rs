@@ -81,7 +81,7 @@ impl Database {
                 Ok(()) => transactions.extend(self.view().take()),
                 Err(error) => log::warn!(
                     database = self.name(), table = table.as_str(), error:%;
-                    "cannot rebuild indexes that hold a misread default; run REINDEX"
+                    "cannot rebuild indexes that an earlier release has computed differently; run REINDEX"
                 ),
             }
         }

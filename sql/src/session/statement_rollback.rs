@@ -27,6 +27,15 @@ pub(super) struct Reasons {
     has_pending_keys: bool,
 }
 
+/// Whether an error undoes its statement despite OR FAIL.
+pub(super) fn aborts(error: &Error) -> bool {
+    error.code() & 0xff == code::MISMATCH
+        || matches!(
+            error.code(),
+            code::CONSTRAINT_DATATYPE | code::CONSTRAINT_FOREIGNKEY
+        )
+}
+
 impl Session {
     /// Returns `None` if the engine can run the current program of a statement by itself.
     pub(super) fn reasons_for_savepoint(&self, statement: &mut Statement) -> Option<Reasons> {
@@ -93,12 +102,7 @@ impl Session {
                 if self.connection.get_auto_commit() {
                     return done;
                 }
-                let aborts = error.code() & 0xff == code::MISMATCH
-                    || matches!(
-                        error.code(),
-                        code::CONSTRAINT_DATATYPE | code::CONSTRAINT_FOREIGNKEY
-                    );
-                may_keep && !aborts && self.stop().is_none()
+                may_keep && !aborts(error) && self.stop().is_none()
             }
         };
         if !keeps_changes {

@@ -10,13 +10,13 @@
 //! | The session retries the statement without its checks | It looks for orphans in the [tables of that program](written_tables). If it must choose them before the compilation, they are [verified](verify_counted) in all builds |
 //! | An edit removes a check | The edit must [waive] it. Tests and debug builds verify that |
 
-use limbo_core::vdbe::insn::{Insn, Subprogram};
+use limbo_core::vdbe::insn::Insn;
 use limbo_core::{LimboError, PreparedProgram};
 use turso_parser::ast::ResolveType;
 
 use super::effects::{Effect, Summary};
 use crate::instructions::{is_action, is_called, numbered, table_of};
-use crate::programs::{self, at, instructions};
+use crate::programs::{self, all, at, called, instructions};
 
 type Result = std::result::Result<(), LimboError>;
 
@@ -43,7 +43,8 @@ pub fn has_count(program: &PreparedProgram) -> bool {
 /// Whether an instruction counts a violation of an immediate key, or fails for one. RESTRICT has the code of a trigger.
 pub(super) fn is_check(instruction: &Insn) -> bool {
     counts(instruction)
-        || matches!(instruction, Insn::Halt { description, .. } if description == "FOREIGN KEY constraint failed")
+        || matches!(instruction, Insn::Halt { description, on_error, .. }
+            if description == "FOREIGN KEY constraint failed" && *on_error != Some(ResolveType::Fail))
 }
 
 /// Disables an instruction if it counts or reports a violation. The caller must enforce the key in another way.
@@ -100,11 +101,16 @@ pub fn ignores(instruction: &Insn) -> bool {
     )
 }
 
-/// Whether an instruction of a program can end the statement with FAIL.
-pub fn has_fail_clause(program: &PreparedProgram) -> bool {
+/// Whether an instruction of a program names a resolution.
+pub fn names(program: &PreparedProgram, resolution: ResolveType) -> bool {
     instructions(program).any(|it| {
-        matches!(it, Insn::Halt { on_error, .. } | Insn::HaltIfNull { on_error, .. } if *on_error == Some(ResolveType::Fail))
+        matches!(it, Insn::Halt { on_error, .. } | Insn::HaltIfNull { on_error, .. } if *on_error == Some(resolution))
     })
+}
+
+/// Whether an error may end a statement with FAIL or ROLLBACK.
+pub fn may_end_with(statement: &PreparedProgram, resolution: ResolveType) -> bool {
+    all(statement).any(|it| it.resolve_type == resolution || names(it, resolution))
 }
 
 /// Whether FAIL may end a statement, and keep its changes, while a key is violated.
@@ -119,8 +125,8 @@ pub fn may_keep_violation(statement: &PreparedProgram) -> bool {
             }
         )
     };
-    let is_own = statement.resolve_type == ResolveType::Fail || has_fail_clause(statement);
-    (is_own || programs::any(statement, &has_fail_clause))
+    let is_own = statement.resolve_type == ResolveType::Fail || names(statement, ResolveType::Fail);
+    may_end_with(statement, ResolveType::Fail)
         && programs::any(statement, &|it| instructions(it).any(counts_any))
         || is_own && programs::any(statement, &|it| instructions(it).any(is_action))
 }
@@ -193,26 +199,6 @@ fn unchecked(cause: &str) -> LimboError {
     LimboError::InternalError(format!(
         "the compiled program could keep a foreign key violation after {cause}"
     ))
-}
-
-fn called(program: &PreparedProgram) -> impl Iterator<Item = &PreparedProgram> {
-    instructions(program).filter_map(|it| match it {
-        Insn::Program {
-            program: Subprogram::PreparedProgram(called),
-            ..
-        } => Some(&**called),
-        _ => None,
-    })
-}
-
-/// Returns a statement and the programs that it calls. Each has one caller that owns it.
-fn all(statement: &PreparedProgram) -> impl Iterator<Item = &PreparedProgram> {
-    let (mut first, mut open) = (Some(statement), Vec::new());
-    std::iter::from_fn(move || {
-        let program = first.take().or_else(|| open.pop())?;
-        open.extend(called(program));
-        Some(program)
-    })
 }
 
 /// Returns whether each instruction may run after one of those in `open`, without an instruction in between that `stops`.

@@ -19,6 +19,8 @@ pub mod affinity;
 use std::num::NonZero;
 use std::sync::Arc;
 
+use ferrolite_sql_bytecode::programs::instructions;
+use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use ferrolite_sql_runtime::context::{self, SessionContext};
 use ferrolite_sql_runtime::engine::subquery::{FUNCTION, IS_RUNNING, UNCORRELATED};
 use ferrolite_sql_syntax::ast::patterns::{is_column, is_literal_or_parameter};
@@ -30,7 +32,7 @@ use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Result, Visitor, ref
 use ferrolite_sql_syntax::ast::{from_clause, upserts};
 use ferrolite_sql_syntax::edits::build;
 use ferrolite_sql_text::literal;
-use limbo_core::{Connection, LimboError, Statement, StepResult, Value};
+use limbo_core::{Connection, Func, LimboError, Statement, StepResult, Value};
 use turso_parser::ast::{
     As, Expr, InsertBody, Literal, Name, OneSelect, Operator, QualifiedName, ResultColumn, Select,
     SelectTable, Stmt, Variable, With,
@@ -377,6 +379,21 @@ impl Visitor for Parameterize<'_> {
         });
         Ok(())
     }
+}
+
+/// Returns the texts of the queries that a program may run.
+pub fn queries(program: &PreparedProgram) -> impl Iterator<Item = &str> {
+    instructions(program).filter_map(|call| match call {
+        Insn::Function {
+            func, start_reg, ..
+        } if matches!(&func.func, Func::Dialect(name) if name == FUNCTION || name == UNCORRELATED) => {
+            instructions(program).find_map(|it| match it {
+                Insn::String8 { value, dest } if dest == start_reg => Some(value.as_str()),
+                _ => None,
+            })
+        }
+        _ => None,
+    })
 }
 
 /// Clears [`IS_RUNNING`], also when the engine panics.

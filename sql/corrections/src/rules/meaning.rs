@@ -223,13 +223,24 @@ pub(super) const MEANING: &[Rule<Rewrite<'static>>] = &[
                 session, schemas, ..
             } = it.owner
             else {
-                return upsert_resolution::rewrite(it.stmt, it.target, Allowed::Nothing).map(drop);
+                return upsert_resolution::rewrite(
+                    it.stmt,
+                    it.target,
+                    &[it.target],
+                    Allowed::Nothing,
+                )
+                .map(drop);
             };
             let allowed = match session.is_on(settings::RECURSIVE_TRIGGERS) {
                 true => Allowed::PlanWithoutReplace,
                 false => Allowed::Plan,
             };
-            it.info.conflicts = upsert_resolution::rewrite(it.stmt, it.target, allowed)?;
+            let reachable: Vec<_> = [schemas.main()]
+                .into_iter()
+                .chain(schemas.temporary())
+                .collect();
+            it.info.conflicts =
+                upsert_resolution::rewrite(it.stmt, it.target, &reachable, allowed)?;
             if it.info.conflicts.is_some() {
                 // The engine compiles the UPDATE triggers for an added clause.
                 let foreign_keys = session.connection.foreign_keys_enabled();

@@ -91,6 +91,9 @@ pub(super) const NAMES: &[Rule<Rewrite<'static>>] = &[
             (Stmt::CreateIndex { .. }, Owner::Session { .. }) => {
                 boolean_columns::check_index(it.stmt, it.scope)
             }
+            (_, Owner::Schema) if it.is_definition() => {
+                boolean_columns::rewrite_stored(it.stmt, it.scope)
+            }
             _ if it.is_definition() && !it.features.has_query() => Ok(()),
             _ => boolean_columns::rewrite(it.stmt, it.scope),
         },

@@ -93,7 +93,9 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "written_clauses",
         kind: Workaround,
-        applies: |it| it.features.calls && it.any(written_clauses::may_apply),
+        applies: |it| {
+            it.features.calls && (it.info.conflicts.is_some() || it.any(written_clauses::may_apply))
+        },
         apply: |it| {
             let edits = written_clauses::edits(&it.program, &it.connection.current_schema());
             if edits.iter().all(Vec::is_empty) {
@@ -252,7 +254,7 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "check_order",
         kind: Workaround,
-        applies: |it| it.features.type_checks && it.writes(check_order::applies),
+        applies: |it| it.writes(check_order::applies),
         apply: |it| it.correct(check_order::edit),
     },
     Rule {

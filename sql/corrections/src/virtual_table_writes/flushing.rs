@@ -42,9 +42,7 @@ pub fn add<S: Handle>(statement: S) -> Result<S> {
 
 /// Returns whether an error may end a program and keep its changes so far.
 pub fn may_keep_changes(program: &PreparedProgram) -> bool {
-    programs::any(program, &|it| {
-        it.resolve_type == ResolveType::Fail || keys::has_fail_clause(it)
-    })
+    keys::may_end_with(program, ResolveType::Fail)
 }
 
 pub(super) fn uses_shadow_table(program: &PreparedProgram, connection: &Connection) -> bool {

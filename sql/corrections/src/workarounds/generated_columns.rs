@@ -21,13 +21,13 @@ use limbo_core::schema::{BTreeTable, Trigger};
 use super::conflicts::insert_program::is_opened_for_writing;
 use super::triggers::called_trigger;
 
-/// An instruction that writes a row to a table with generated columns.
-struct RowWrite {
-    address: usize,
-    cursor: usize,
-    table: Arc<BTreeTable>,
+/// An instruction that writes a row to a table.
+pub(super) struct RowWrite {
+    pub(super) address: usize,
+    pub(super) cursor: usize,
+    pub(super) table: Arc<BTreeTable>,
     /// The register of the row's rowid.
-    rowid: usize,
+    pub(super) rowid: usize,
     /// The register of its record.
     record: usize,
 }
@@ -40,7 +40,7 @@ impl RowWrite {
     }
 
     /// The first of the registers that hold the row.
-    fn first_register(&self, program: &PreparedProgram) -> Option<usize> {
+    pub(super) fn first_register(&self, program: &PreparedProgram) -> Option<usize> {
         let mut before = numbered(program).take(self.address).rev();
         before.find_map(|(_, instruction)| match *instruction {
             Insn::MakeRecord {
@@ -53,7 +53,12 @@ impl RowWrite {
     }
 }
 
+/// Returns the writes to tables with generated columns.
 fn row_writes(program: &PreparedProgram) -> impl Iterator<Item = RowWrite> {
+    all_row_writes(program).filter(|it| it.table.has_virtual_columns)
+}
+
+pub(super) fn all_row_writes(program: &PreparedProgram) -> impl Iterator<Item = RowWrite> {
     numbered(program).filter_map(|(address, instruction)| {
         let &Insn::Insert {
             cursor,
@@ -64,7 +69,7 @@ fn row_writes(program: &PreparedProgram) -> impl Iterator<Item = RowWrite> {
         else {
             return None;
         };
-        let table = table_of(program, cursor).filter(|it| it.has_virtual_columns)?;
+        let table = table_of(program, cursor)?;
         // The buffer for RETURNING is described as the table, too.
         is_opened_for_writing(program, cursor).then(|| RowWrite {
             address,

@@ -222,7 +222,7 @@ pub(crate) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
             }
 
             let trace = it.session.trace.get();
-            stages::for_temporary_trigger(it.stmt, it.schemas, Validity::AnySchema, trace)
+            stages::for_temporary_trigger(it.stmt, it.schemas, Validity::AnySchema, trace).map(drop)
         },
     },
 ];

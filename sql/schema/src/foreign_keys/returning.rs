@@ -88,17 +88,24 @@ pub fn applies() -> bool {
     CHECK.with_borrow(Option::is_some)
 }
 
+/// Fails if the check does not cover each table that the finished programs of a statement write to.
+pub fn verify(statement: &PreparedProgram) -> Result {
+    CHECK.with_borrow(|check| match check {
+        Some(check) => keys::verify_counted(statement, &check.tables),
+        None => Ok(()),
+    })
+}
+
 pub fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let Some(Check {
         mut call,
         covers_deferred,
-        tables,
         sql,
+        ..
     }) = CHECK.with_borrow(Clone::clone)
     else {
         return Ok(Recognition::Complete);
     };
-    keys::verify_counted(program, &tables)?;
     if let Insn::Function {
         start_reg, dest, ..
     } = &mut call

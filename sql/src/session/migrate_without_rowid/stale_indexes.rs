@@ -4,16 +4,17 @@
 //!
 //! | Cause | Tables that are checked |
 //! |---|---|
-//! | A record that predates ADD COLUMN took a [misread](exact_numbers) default | All that have such a default |
-//! | Such a record took [another value](constant_defaults::corrected) for a default, also in SQLite | Those with an index that depends on the difference |
+//! | A number was [misread](exact_numbers) in a default or an expression, or a column named TRUE or FALSE taken for the constant | Those with an index that reads it |
+//! | A record that predates ADD COLUMN took [another value](constant_defaults::corrected) for a default, also in SQLite | Those with an index that depends on the difference |
 //! | `\|\|` of two blobs was a blob | Those with a blob in an operand |
 //! | A string with an [extreme exponent](ferrolite_sql_functions::last_edits::exact_reals) was misread | Those of a small database. Such keys are common, and a scan would delay each failover |
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_schema::{constant_defaults, exact_numbers};
+use ferrolite_sql_syntax::ast::patterns::is_boolean_word;
 use ferrolite_sql_text::literal;
-use limbo_core::schema::{BTreeTable, Column, Index};
+use limbo_core::schema::{BTreeTable, Index};
 use limbo_core::{Value, WalkControl, walk_expr_mut};
 use turso_parser::ast::{Expr, Literal, Operator, UnaryOperator};
 
@@ -39,7 +40,7 @@ pub(super) fn tables(session: &Session) -> Vec<String> {
         let table = schema.get_btree_table(MAIN, &index.table_name);
         table.is_some_and(|table| {
             let keys = Computation::of(index, &table);
-            has_misread_default(index, &table)
+            keys.was_misread
                 || keys.reads_corrected_default(index, &table)
                 || keys.converts && *is_small
                 || keys.joins && has_rows(&keys.query_for_blobs(&table))
@@ -85,6 +86,8 @@ struct Computation {
     converts: bool,
     /// It has a `||` whose operands may both be blobs.
     joins: bool,
+    /// It has a number or a name that an earlier release has misread.
+    was_misread: bool,
     /// The positions of the columns that it reads.
     columns: Vec<usize>,
 }
@@ -108,6 +111,8 @@ impl Computation {
             return;
         }
         self.columns.push(position);
+        self.was_misread |= column.name.as_deref().is_some_and(is_boolean_word)
+            || column.default.as_deref().is_some_and(is_respelled);
         if let Some(expr) = column.generated_expr() {
             self.converts |= column.affinity().is_numeric();
             self.add_tree(expr, table);
@@ -118,6 +123,7 @@ impl Computation {
         use Operator::{Add, Concat, Divide, Multiply, Subtract};
         // Only the visitor could fail.
         let _ = walk_expr_mut(&mut tree.clone(), &mut |expr: &mut Expr| {
+            self.was_misread |= is_respelled(expr);
             match &*expr {
                 Expr::Binary(left, Concat, right) => {
                     self.joins |= may_be_blob(left) && may_be_blob(right);
@@ -184,22 +190,12 @@ pub(super) fn rebuild(session: &Session, table: &str) -> Result<(), Error> {
     .map(drop)
 }
 
-fn has_misread_default(index: &Index, table: &BTreeTable) -> bool {
-    let is_misread = |column: &Column| column.default.as_deref().is_some_and(is_respelled);
-    let mut keys = index.columns.iter();
-    let columns = table.columns();
-    columns.iter().any(is_misread)
-        && (index.where_clause.is_some()
-            || keys.any(|key| {
-                let column = columns.get(key.pos_in_table);
-                column.is_none_or(|column| column.is_generated() || is_misread(column))
-            }))
-}
-
-fn is_respelled(default: &Expr) -> bool {
-    match default {
+fn is_respelled(expr: &Expr) -> bool {
+    match expr {
         Expr::Literal(Literal::Numeric(digits)) => {
-            exact_numbers::respelled(digits.trim_start_matches('-')).is_some()
+            let digits = digits.trim_start_matches('-');
+            exact_numbers::respelled(digits).is_some()
+                || digits.parse() == Ok(i64::MIN.unsigned_abs())
         }
         Expr::Unary(_, operand) => is_respelled(operand),
         Expr::Parenthesized(list) => list.iter().any(|it| is_respelled(it)),

@@ -56,6 +56,47 @@ fn entries_of_an_earlier_release_are_deleted_or_rebuilt() {
     }
 }
 
+/// Each first text stands for the other value that releases before 0.3 gave the second.
+#[test]
+fn definitions_that_an_earlier_release_misread_are_corrected() {
+    for (old, new, value) in [
+        ("0.123456", "1e-300", "1e-300"),
+        ("0x0000001", "true", "7"),
+        (
+            "-9223372036854775808.0",
+            "-(9223372036854775808)",
+            "-9223372036854775807",
+        ),
+    ] {
+        let (directory, database, mut session) = open();
+        let offset = i32::from(new.starts_with('-'));
+        for sql in [
+            &format!("CREATE TABLE t(\"true\", k DEFAULT true, g AS ({old} * k + {offset}))"),
+            &format!("CREATE TABLE u(\"true\", k, CHECK (k < {old} OR k = 0))"),
+            &format!("CREATE INDEX i ON t(k, (k - 1) + {old} + {offset})"),
+        ] {
+            run(&mut session, sql).unwrap();
+        }
+        run(&mut session, "INSERT INTO t(\"true\") VALUES (7)").unwrap();
+        drop(session);
+        replace_text(&directory, &database, old, new);
+        let database = opened(&directory);
+        assert_eq!(database.migrate().unwrap().unwrap().1.len(), 1, "{new}");
+        assert!(database.migrate().unwrap().is_none());
+        let mut session = database.connect().unwrap();
+        let mut ask = |sql: &str| run(&mut session, sql).unwrap();
+        ask("INSERT INTO t(\"true\") VALUES (7)");
+        let key = format!("(k - 1) + {new} + {offset}");
+        let found =
+            format!("SELECT g = {value} FROM t INDEXED BY i WHERE k = 1 AND {key} = {value}");
+        assert_eq!(ask(&found), "1 1", "{new}");
+        assert_eq!(ask("PRAGMA integrity_check"), "ok");
+        if new == "true" {
+            ask("INSERT INTO u VALUES (7, 5)");
+        }
+    }
+}
+
 #[test]
 fn a_nested_date_function_of_a_key_may_not_read_the_clock() {
     play(

@@ -29,16 +29,22 @@ pub(super) fn assigns_rowids(program: &PreparedProgram) -> bool {
 
 /// Returns the write of an INSERT, or `None` for another statement.
 pub(crate) fn write(program: &PreparedProgram) -> Option<Write> {
-    let mut instructions = numbered(program);
-    instructions.find_map(|(address, instruction)| match *instruction {
-        Insn::Insert { cursor, flag, .. }
-            if !flag.has(InsertFlags::SKIP_LAST_ROWID)
-                && is_opened_for_writing(program, cursor) =>
-        {
-            Some(Write { address, cursor })
+    numbered(program).find_map(|(address, it)| {
+        Some(Write {
+            address,
+            cursor: inserts(program, it)?,
+        })
+    })
+}
+
+/// Returns the cursor if an instruction is the write of an INSERT.
+pub(super) fn inserts(program: &PreparedProgram, instruction: &Insn) -> Option<usize> {
+    match *instruction {
+        Insn::Insert { cursor, flag, .. } if !flag.has(InsertFlags::SKIP_LAST_ROWID) => {
+            is_opened_for_writing(program, cursor).then_some(cursor)
         }
         _ => None,
-    })
+    }
 }
 
 /// Returns the address at which the program is done with a row.
@@ -78,7 +84,7 @@ pub(super) fn resolve_conflicts(
 }
 
 /// Whether an error code of a Halt is that of a constraint to which conflict clauses apply.
-fn is_conflict(error_code: usize) -> bool {
+pub(super) fn is_conflict(error_code: usize) -> bool {
     matches!(
         u32::try_from(error_code),
         Ok(code::CONSTRAINT_PRIMARYKEY

@@ -10,7 +10,7 @@
 //!
 //! Under OR IGNORE the engine discards all ON CONFLICT clauses, including those in the triggers that the statement
 //! fires. OR IGNORE is therefore replaced by a last clause without a target. The triggers then no longer inherit it, and
-//! a conflict in one of them fails the statement.
+//! a conflict in one of them is [rejected](super::written_clauses).
 //!
 //! In an upsert the engine also treats REPLACE, and a constraint's own IGNORE, as ABORT. There the last clause is a
 //! placeholder that receives the remaining conflicts, and the [program is edited](super::resolution_program) to resolve
@@ -25,6 +25,7 @@
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::ROWID;
+use ferrolite_sql_syntax::ast::tables::replaces_always;
 use ferrolite_sql_syntax::ast::upserts;
 use ferrolite_sql_syntax::ast::visit::{Result, refuse};
 use limbo_core::LimboError;
@@ -77,7 +78,13 @@ pub(crate) fn may_apply(stmt: &Stmt) -> bool {
     )
 }
 
-pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, allowed: Allowed) -> Result<Option<Plan>> {
+/// `reachable` are the schemas whose triggers the statement may fire.
+pub(crate) fn rewrite(
+    stmt: &mut Stmt,
+    schema: &Schema,
+    reachable: &[&Schema],
+    allowed: Allowed,
+) -> Result<Option<Plan>> {
     let (table, is_insert) = match stmt {
         Stmt::Insert {
             or_conflict,
@@ -91,6 +98,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, allowed: Allowed) -> Res
             let insert = Insert {
                 table: &table,
                 schema,
+                reachable,
                 written: *or_conflict,
                 allowed,
             };
@@ -105,7 +113,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, allowed: Allowed) -> Res
         _ => return Ok(None),
     };
     let table = table.name.as_str();
-    if allowed != Allowed::Nothing && triggered(schema, table, is_insert).any(is_upsert) {
+    if allowed != Allowed::Nothing && triggered(&[schema], table, is_insert).any(is_upsert) {
         return Err(skipped_update(table));
     }
     Ok(None)
@@ -114,6 +122,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, allowed: Allowed) -> Res
 struct Insert<'s> {
     table: &'s BTreeTable,
     schema: &'s Schema,
+    reachable: &'s [&'s Schema],
     /// The statement's OR clause.
     written: Option<ResolveType>,
     allowed: Allowed,
@@ -128,7 +137,8 @@ impl<'s> Insert<'s> {
         let is_ignore = self.written == Some(ResolveType::Ignore);
         let is_affected = match clauses {
             _ if is_ignore => {
-                upserts::updates(clauses.as_deref()) || self.triggered().any(is_upsert)
+                upserts::updates(clauses.as_deref())
+                    || triggered(&[self.schema], &self.table.name, true).any(is_upsert)
             }
             Some(_) => true,
             None => {
@@ -319,19 +329,33 @@ impl<'s> Insert<'s> {
         }
     }
 
-    fn triggered(&self) -> impl Iterator<Item = &'s TriggerCmd> {
-        triggered(self.schema, &self.table.name, true)
-    }
-
     /// Whether OR IGNORE overrides a REPLACE of a NOT NULL constraint or in a trigger, which must remain overridden.
     fn overrides_replace(&self) -> bool {
-        let replace = Some(ResolveType::Replace);
-        let mut columns = self.table.columns().iter();
-        columns.any(|column| column.notnull_conflict_clause == replace)
-            || self.triggered().any(|command| match command {
-                TriggerCmd::Insert { or_conflict, .. } | TriggerCmd::Update { or_conflict, .. } => {
-                    *or_conflict == replace
+        let replaces_null = |table: &BTreeTable| {
+            let mut columns = table.columns().iter();
+            columns.any(|it| it.notnull_conflict_clause == Some(ResolveType::Replace))
+        };
+        let declares = |name: &str| {
+            self.reachable.iter().any(|schema| {
+                let table = schema.get_btree_table(MAIN, name);
+                replaces_always(schema, name) || table.is_some_and(|it| replaces_null(&it))
+            })
+        };
+        replaces_null(self.table)
+            || triggered(self.reachable, &self.table.name, true).any(|command| match command {
+                TriggerCmd::Insert {
+                    or_conflict,
+                    tbl_name,
+                    ..
                 }
+                | TriggerCmd::Update {
+                    or_conflict,
+                    tbl_name,
+                    ..
+                } => or_conflict.map_or_else(
+                    || declares(tbl_name.as_str()),
+                    |it| it == ResolveType::Replace,
+                ),
                 TriggerCmd::Delete { .. } | TriggerCmd::Select(_) => false,
             })
     }
@@ -376,7 +400,7 @@ pub(super) fn is_upsert(command: &TriggerCmd) -> bool {
 
 /// Returns the commands of the triggers that inherit the OR clause of an INSERT or UPDATE.
 fn triggered<'s>(
-    schema: &'s Schema,
+    schemas: &[&'s Schema],
     table: &str,
     is_insert: bool,
 ) -> impl Iterator<Item = &'s TriggerCmd> + use<'s> {
@@ -385,7 +409,9 @@ fn triggered<'s>(
     let mut done = 0;
     while let Some((table, is_insert)) = writes.get(done).cloned() {
         done += 1;
-        let triggers = schema.get_triggers_for_table(MAIN, &table);
+        let triggers = schemas
+            .iter()
+            .flat_map(|it| it.get_triggers_for_table(MAIN, &table));
         let fired = triggers.filter(|trigger| match trigger.event {
             TriggerEvent::Insert => is_insert,
             TriggerEvent::Update | TriggerEvent::UpdateOf(_) => !is_insert,

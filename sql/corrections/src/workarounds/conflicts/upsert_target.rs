@@ -8,17 +8,19 @@
 //!
 //! SQLite compares the expressions after it has resolved their names. The engine compares parts of them as they were
 //! written, so the target is given the spelling of its index. That includes the `+column` of an index that is
-//! [hidden](partial_indexes) while a client's statement is compiled.
+//! [hidden](partial_indexes) while a client's statement is compiled. A trigger cannot know whether it will be, and the
+//! index of a temporary table always is. There a target is rejected if it could fall back to another constraint.
 
 use std::sync::Arc;
 
 use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_schema::foreign_keys::partial_indexes;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_syntax::ast::upserts;
-use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
+use ferrolite_sql_syntax::ast::visit::{self, Mode, Result, refuse};
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
 use turso_parser::ast::{Expr, Literal, Name, Operator, Stmt, UpsertIndex};
 
@@ -47,7 +49,15 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, is_command: bool) -> Res
     let Some(table) = schema.get_btree_table(MAIN, tbl_name.name.as_str()) else {
         return Ok(());
     };
+    let may_miss_index = is_command || temporary::database_of(schema) == "temp";
     for target in upserts::targets(stmt) {
+        if may_miss_index && is_ambiguous(target, &table, schema)? {
+            return refuse(format!(
+                "a conflict target that matches both a partial index and another key of {} is not supported for a \
+                 foreign key in a trigger or a temporary table; remove its WHERE, or drop the redundant index",
+                table.name
+            ));
+        }
         if !is_command && let Some(respelled) = for_hidden_index(target, &table, schema)? {
             *target = respelled;
         }
@@ -67,6 +77,31 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, is_command: bool) -> Res
         }
     }
     Ok(())
+}
+
+/// Whether a target is a child key, has the condition of a partial index, and also matches a key without it.
+fn is_ambiguous(target: &UpsertIndex, table: &BTreeTable, schema: &Schema) -> Result<bool> {
+    let mut plain = target.clone();
+    let Some(condition) = plain.where_clause.take() else {
+        return Ok(false);
+    };
+    let Some(Key::Index(other)) = key(&plain, table, schema)? else {
+        return Ok(false);
+    };
+    let has = |name: &String| {
+        other
+            .columns
+            .iter()
+            .any(|it| it.name.eq_ignore_ascii_case(name))
+    };
+    let condition = canonical(&condition)?;
+    let partial = schema.get_indices(MAIN, &table.name).filter(|it| it.unique);
+    let mut conditions = partial.filter_map(|it| canonical(it.where_clause.as_deref()?).ok());
+    Ok(table
+        .foreign_keys
+        .iter()
+        .any(|it| it.child_columns.iter().all(has))
+        && conditions.any(|it| it == condition))
 }
 
 /// Returns the target in the spelling of the hidden index that it names, if it names one.

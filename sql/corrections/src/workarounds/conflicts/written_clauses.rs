@@ -1,12 +1,15 @@
-//! An outer conflict clause overrides a trigger's OR IGNORE, also where that has [become a clause](super::upsert_resolution).
+//! Conflicts are resolved by the clauses as they were written, where the compiled program has lost one.
 //!
 //! ```sql
 //! CREATE TRIGGER g AFTER INSERT ON a BEGIN INSERT OR IGNORE INTO b VALUES (1, 1) ON CONFLICT (k) DO UPDATE SET n = 2; END;
 //! INSERT OR FAIL INTO a VALUES (1);    -- fails if another key of b conflicts
 //! ```
 //!
-//! The added `ON CONFLICT DO NOTHING` would still skip such a row. The jumps to it are replaced with the key's error.
-//! REPLACE is [not supported](super::unresolved_conflicts) there, so its error names the remedy.
+//! | Lost clause | Edit |
+//! |---|---|
+//! | An outer one, over an OR IGNORE that has [become DO NOTHING](super::upsert_resolution) | The jumps to DO NOTHING become the key's error. REPLACE is [not supported](super::unresolved_conflicts) there |
+//! | That OR IGNORE, for the other conflicts in triggers | The error names the remedy |
+//! | That of NOT NULL, which the engine omits after a BEFORE UPDATE trigger | IGNORE, FAIL and ROLLBACK are restored |
 
 use std::sync::atomic::Ordering;
 
@@ -14,7 +17,7 @@ use ferrolite_sql_bytecode::instructions::{halt, numbered, table_of};
 use ferrolite_sql_bytecode::programs::{self, at};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::verifier::stages::{self, Stage};
-use ferrolite_sql_bytecode::{Insn, PreparedProgram};
+use ferrolite_sql_bytecode::{BranchOffset, Insn, PreparedProgram};
 use ferrolite_sql_runtime::error::code;
 use ferrolite_sql_runtime::{MAIN, context};
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -29,14 +32,38 @@ use crate::workarounds::triggers;
 /// The instructions to replace in one program.
 type Edits = Vec<(usize, Insn)>;
 
-/// Whether a program is a trigger to which such a clause may have been added.
+/// Whether a program may have lost a clause, other than the statement's OR IGNORE.
 pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
-    program.trigger.as_ref().is_some_and(|trigger| {
-        let mut words = trigger.sql.as_bytes().windows("ignore".len());
-        trigger.commands.iter().any(|it| skipping_clauses(it) > 0)
-            && (trigger.sql.is_empty()
-                || trigger.temporary
-                || words.any(|it| it.eq_ignore_ascii_case(b"ignore")))
+    let has_upsert = |it: &TriggerCmd| {
+        matches!(
+            it,
+            TriggerCmd::Insert {
+                upsert: Some(_),
+                ..
+            }
+        )
+    };
+    null_clauses(program).next().is_some()
+        || program.trigger.as_ref().is_some_and(|trigger| {
+            let mut words = trigger.sql.as_bytes().windows("ignore".len());
+            trigger.commands.iter().any(has_upsert)
+                && (trigger.sql.is_empty()
+                    || trigger.temporary
+                    || words.any(|it| it.eq_ignore_ascii_case(b"ignore")))
+        })
+}
+
+/// Returns the clauses of NOT NULL in the tables of a program, each with the description of its error.
+fn null_clauses(program: &PreparedProgram) -> impl Iterator<Item = (String, ResolveType)> {
+    let tables = (0..programs::cursors(program).len()).filter_map(|it| table_of(program, it));
+    tables.flat_map(|table| {
+        table.columns().iter().filter_map(|column| {
+            let clause = column.notnull_conflict_clause?;
+            Some((
+                format!("{}.{}", table.name, column.name.as_deref()?),
+                clause,
+            ))
+        })
     })
 }
 
@@ -73,33 +100,111 @@ fn collect(
 ) {
     let commands = commands(program, schema);
     let stages = stages::of(program, |it| matches!(it, Insn::ResetCount));
+    let is_insert = !program.is_subprogram && insert_program::write(program).is_some();
+    // The stage whose INSERT has written its row, and where the latest trigger skips a row to.
+    let (mut written, mut next_row) = (None, None);
     let mut own = Vec::new();
     for (address, instruction) in numbered(program) {
-        let command = match stages.get(address) {
+        let stage = stages.get(address);
+        let command = match stage {
             Some(Stage::After(position)) => commands.get(*position),
             _ => None,
         };
-        if let Some(called) = triggers::called(instruction) {
-            let inserts = match command {
-                Some(command) => command.inserts,
-                None => !program.is_subprogram && insert_program::write(program).is_some(),
-            };
+        let inserts = command.map_or(is_insert, |it| it.inserts);
+        let clause = outer.or(command.and_then(|it| it.clause));
+        if let Insn::Program {
+            ignore_jump_target, ..
+        } = *instruction
+        {
+            next_row = Some((stage, ignore_jump_target));
+        }
+        if insert_program::inserts(program, instruction).is_some() {
+            written = stage;
+        } else if let Some(called) = triggers::called(instruction) {
             let inherited = match called.trigger.as_ref().map(|it| &it.event) {
                 None | Some(TriggerEvent::Delete) => None,
                 // DO UPDATE has fired it.
                 Some(TriggerEvent::Update | TriggerEvent::UpdateOf(_)) if inserts => {
                     Some(ResolveType::Abort)
                 }
-                Some(_) => outer.or(command.and_then(|it| it.clause)),
+                Some(_) => clause,
             };
             collect(called, schema, inherited, all);
         } else if let Some(outer) = outer.filter(|it| *it != ResolveType::Ignore)
             && command.is_some_and(|it| it.has_added_clause)
         {
             own.extend(skip(program, address, outer));
+        } else if clause == Some(ResolveType::Ignore) && command.is_some() && written != stage {
+            own.extend(not_ignored(instruction).map(|it| (address, it)));
+        } else if clause.is_none()
+            && !inserts
+            && (command.is_some() || !program.is_subprogram)
+            && let Some((_, next_row)) = next_row.filter(|it| it.0 == stage)
+        {
+            own.extend(null_check(program, instruction, next_row).map(|it| (address, it)));
         }
     }
     all.push(own);
+}
+
+/// Returns the replacement for the error of a constraint whose row OR IGNORE should have skipped.
+fn not_ignored(instruction: &Insn) -> Option<Insn> {
+    let mut error = instruction.clone();
+    let (Insn::Halt {
+        err_code,
+        description,
+        on_error,
+        constraint_info,
+        ..
+    }
+    | Insn::HaltIfNull {
+        err_code,
+        description,
+        on_error,
+        constraint_info,
+        ..
+    }) = &mut error
+    else {
+        return None;
+    };
+    if !insert_program::is_conflict(*err_code) {
+        return None;
+    }
+    *description = format!(
+        "OR IGNORE is not supported for the constraint {description} in a trigger, because that INSERT has or fires \
+         DO UPDATE; skip the row in the trigger, with ON CONFLICT DO NOTHING or a WHERE"
+    );
+    (*err_code, *on_error, *constraint_info) = (code::ERROR as usize, None, None);
+    Some(error)
+}
+
+/// Returns a check of NOT NULL with the clause of its column, if it lacks that.
+fn null_check(
+    program: &PreparedProgram,
+    instruction: &Insn,
+    next_row: BranchOffset,
+) -> Option<Insn> {
+    let mut check = instruction.clone();
+    let Insn::HaltIfNull {
+        target_reg,
+        description,
+        on_error,
+        ..
+    } = &mut check
+    else {
+        return None;
+    };
+    match null_clauses(program)
+        .find(|it| it.0.eq_ignore_ascii_case(description))?
+        .1
+    {
+        ResolveType::Ignore => Some(Insn::IsNull {
+            reg: *target_reg,
+            target_pc: next_row,
+        }),
+        ResolveType::Abort | ResolveType::Replace => None,
+        clause => (on_error.replace(clause) != Some(clause)).then_some(check),
+    }
 }
 
 /// A command of a trigger that writes.

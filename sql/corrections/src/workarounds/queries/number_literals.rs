@@ -5,15 +5,14 @@
 //! SELECT 0001000000000000000149e-318, -9223372036854775808
 //! ```
 //!
-//! Indexes and generated columns keep the engine's reading, because existing index entries were computed with it. A new
-//! one is rejected if it has a literal that the engine [misreads](exact_numbers).
+//! A new index or generated column is rejected if it has a literal that the engine [misreads](exact_numbers), because the
+//! engine builds it from its text. Those of earlier releases are corrected when they are loaded, and their entries rebuilt.
 
 use ferrolite_sql_schema::exact_numbers;
-use ferrolite_sql_syntax::ast::definitions::Role;
+use ferrolite_sql_syntax::ast::definitions::{self, Role};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Mode, Node, Result};
-use ferrolite_sql_syntax::ast::{definitions, upserts};
 use ferrolite_sql_text::literal::real_in_script;
 use limbo_core::LimboError;
 use turso_parser::ast::{Expr, Literal, Stmt, UnaryOperator};
@@ -42,25 +41,17 @@ fn smallest_integer(expr: &Expr) -> Option<&Expr> {
 
 /// Rewrites a statement. `is_stored` is false for a client's definition, which is rewritten when it is loaded.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, is_stored: bool) -> Result {
-    match stmt {
-        Stmt::CreateIndex { .. } if is_stored => return Ok(()),
-        Stmt::CreateIndex { .. } => return reject(stmt, scope),
-        _ => {}
+    if matches!(stmt, Stmt::CreateIndex { .. }) && !is_stored {
+        return reject(stmt, scope);
     }
     if let Some(mut exprs) = definitions::exprs(stmt) {
         return exprs.try_for_each(|(role, expr)| match role {
-            Role::Check | Role::Default if is_stored => respell(expr, scope),
-            Role::Generated if !is_stored => reject(expr, scope),
-            _ => Ok(()),
+            _ if is_stored => respell(expr, scope),
+            Role::Generated => reject(expr, scope),
+            Role::Check | Role::Default => Ok(()),
         });
     }
-    // A conflict target must remain equal to its index.
-    let targets: Vec<_> = upserts::parts(stmt).map(|(it, _)| it.take()).collect();
-    let done = respell(stmt, scope);
-    for ((place, _), target) in upserts::parts(stmt).zip(targets) {
-        *place = target;
-    }
-    done
+    respell(stmt, scope)
 }
 
 fn respell(node: &mut impl Node, scope: &Scope<'_>) -> Result {

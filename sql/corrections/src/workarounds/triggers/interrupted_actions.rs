@@ -7,13 +7,14 @@
 //!
 //! SQLite counts the children of a parent as violations until the action has changed them. The engine assumes that the
 //! action changes them all. An action whose BEFORE triggers may skip a row therefore ends with a second search for
-//! children, and fails if it finds one. FAIL in the triggers of an action becomes ABORT.
+//! children, and fails if it finds one. FAIL in the triggers of an action becomes ABORT, and its error says so.
 
 use std::num::NonZero;
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::instructions::halt;
 use ferrolite_sql_bytecode::recognition::Recognition;
+use ferrolite_sql_bytecode::verifier::keys;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram, programs};
 use ferrolite_sql_runtime::error::code;
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -22,7 +23,7 @@ use turso_parser::ast::{ResolveType, TriggerTime};
 use super::editor::{Firing, calls, firings, unexpected};
 
 pub(crate) fn may_apply(statement: &PreparedProgram) -> bool {
-    let fails = |program: &PreparedProgram| raises(program, ResolveType::Fail);
+    let fails = |program: &PreparedProgram| keys::names(program, ResolveType::Fail);
     !statement.readonly
         && programs::any(statement, &|program| {
             is_action(program) && (programs::any(program, &fails) || may_skip(program))
@@ -39,7 +40,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
             program: Subprogram::PreparedProgram(called),
             ..
         } = instruction
-            && programs::any(called, &|it| raises(it, ResolveType::Fail))
+            && programs::any(called, &|it| keys::names(it, ResolveType::Fail))
         {
             programs::edit_all(called, &mut abort_instead)?;
         }
@@ -54,19 +55,35 @@ fn is_action(program: &PreparedProgram) -> bool {
     program.is_subprogram && program.trigger.is_none()
 }
 
-fn raises(program: &PreparedProgram, resolution: ResolveType) -> bool {
-    programs::instructions(program).any(|instruction| {
-        matches!(instruction, Insn::Halt { on_error, .. } | Insn::HaltIfNull { on_error, .. }
-            if *on_error == Some(resolution))
-    })
-}
-
 fn abort_instead(program: &mut PreparedProgram) -> Result {
+    const NOTE: &str = "the statement was undone, because FAIL is not supported in a trigger that a foreign key \
+                        action fires; use ABORT";
     for instruction in programs::instructions_mut(program) {
-        if let Insn::Halt { on_error, .. } | Insn::HaltIfNull { on_error, .. } = instruction
+        if let Insn::Halt {
+            on_error: Some(ResolveType::Fail),
+            description_reg,
+            ..
+        } = instruction
+        {
+            *description_reg = None;
+        }
+        if let Insn::Halt {
+            on_error,
+            description,
+            constraint_info,
+            ..
+        }
+        | Insn::HaltIfNull {
+            on_error,
+            description,
+            constraint_info,
+            ..
+        } = instruction
             && *on_error == Some(ResolveType::Fail)
         {
-            *on_error = Some(ResolveType::Abort);
+            let separator = if description.is_empty() { "" } else { "; " };
+            description.extend([separator, NOTE]);
+            (*on_error, *constraint_info) = (Some(ResolveType::Abort), None);
         }
     }
     Ok(())
@@ -76,7 +93,7 @@ fn may_skip(action: &PreparedProgram) -> bool {
     calls(action).any(|(_, called)| {
         matches!(called, Subprogram::PreparedProgram(called)
             if called.trigger.as_ref().is_some_and(|it| it.time == TriggerTime::Before)
-                && raises(called, ResolveType::Ignore))
+                && keys::names(called, ResolveType::Ignore))
     })
 }
 
