@@ -67,9 +67,12 @@ impl States<'_> {
         lines
     }
 
-    /// The names that the leader reports. Before cluster version 2, the field lists what a node of 0.3.0 has lost.
+    /// The names that the leader reports. On a node of 0.3.0, which reports no cluster version, the field has another meaning.
     pub(super) fn disputed_settings(&self) -> Option<String> {
-        let names = self.leading()?.get("missing_settings")?.as_array()?;
+        let leading = self
+            .leading()
+            .filter(|it| number(it, "/cluster_version").is_some())?;
+        let names = leading.get("missing_settings")?.as_array()?;
         let names: Vec<&str> = names.iter().filter_map(Json::as_str).collect();
         (!names.is_empty()).then(|| names.join(", "))
     }
