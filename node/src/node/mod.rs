@@ -313,7 +313,7 @@ impl Node {
     ///
     /// On return the node's threads, descriptors, sockets and memory are freed, with two exceptions that cannot be
     /// cancelled: a [`dial`](NodeBuilder::dial) function that blocks for more than five seconds, and a disk that does
-    /// not respond for ten.
+    /// not respond for ten. The lock of the process's directory for [temporary](crate::temporary) files stays too.
     ///
     /// # Errors
     /// Returns an error if the final writes failed. The node has stopped regardless, and recovers at its next start.

@@ -53,6 +53,8 @@ fn a_closed_node_leaves_nothing_behind() {
     // The first runtime of a process creates two permanent sockets for signals.
     drop(tokio::runtime::Runtime::new().unwrap());
     let (descriptors, threads, _) = resource_usage();
+    // The first node locks the process's directory for temporary files, for good.
+    let descriptors = descriptors + 1;
     let mut warm = 0;
     for round in 0..std::env::var_os("FERROLITE_FULL_TESTS").map_or(30, |_| 100) {
         let (node, address) = single(&root.path().join((round % 2).to_string()));

@@ -206,7 +206,7 @@ impl Session {
     pub(super) fn complete_rollback(&self) {
         let begun = self.connection.execute("BEGIN");
         if let Err(error) = begun.and_then(|()| self.connection.execute("ROLLBACK")) {
-            log::warn!(error:%; "a session could not be reset after a failed transaction");
+            self.distrust("complete a rollback", &error);
         }
     }
 

@@ -99,6 +99,8 @@ pub struct Session {
     read_by_rowid: Mutex<Tables>,
     /// The session rewrites what an earlier release has stored.
     is_migrating: bool,
+    /// Why the session's state is unknown. It then runs no more statements.
+    unsound: std::sync::OnceLock<String>,
     /// The engine must not be called again.
     abandoned: bool,
 }
@@ -144,6 +146,7 @@ impl Session {
             replayed: None,
             read_by_rowid: Mutex::default(),
             is_migrating: false,
+            unsound: std::sync::OnceLock::new(),
             abandoned: false,
         };
         session.set_limits(session.database.limits());

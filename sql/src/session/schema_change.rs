@@ -64,7 +64,7 @@ impl Session {
         }
         match self.connection.with_schema_mut(|it| it.schema_version = 0) {
             Ok(()) => self.connection.maybe_update_schema(),
-            Err(error) => log::warn!(error:%; "a session may keep an empty schema"),
+            Err(error) => self.distrust("load the schema", &error),
         }
     }
 

@@ -187,8 +187,17 @@ impl Session {
         Ok(explained.map(|statement| Statement { tail, ..statement }))
     }
 
+    /// Makes every later statement fail, because the session could not `act`, and might give wrong results.
+    pub(super) fn distrust(&self, act: &str, error: &dyn std::fmt::Display) {
+        self.unsound
+            .get_or_init(|| format!("this connection could not {act}: {error}; open a new one"));
+    }
+
     /// Prepares the session for a run of `statement`.
     pub(super) fn before(&self, statement: &mut Statement) -> Result<(), Error> {
+        if let Some(reason) = self.unsound.get().filter(|_| !self.database.is_closed()) {
+            return Err(Error::io(reason));
+        }
         // A commit may publish the session's schema.
         let releases = || {
             statement.kind == Kind::Control && self.transaction.commits(statement.inner.get_sql())
@@ -228,7 +237,7 @@ impl Session {
         if statement.kind == Kind::Other
             && let Err(error) = dialect::show_foreign_keys(&self.client)
         {
-            log::warn!(error:%; "a foreign key may remain unenforced in a session");
+            self.distrust("restore the foreign keys of a table", &error);
         }
         // Foreign keys are deferred for one transaction. A PRAGMA does not count as a transaction.
         if ended && statement.pragma.is_none() && self.client.is_on(settings::DEFER_FOREIGN_KEYS) {
@@ -245,7 +254,7 @@ impl Session {
         if name == settings::DEFER_FOREIGN_KEYS
             && let Err(error) = dialect::restore_foreign_keys(&self.client)
         {
-            log::warn!(error:%; "foreign keys may remain deferred in a session");
+            self.distrust("end the deferral of foreign keys", &error);
         }
         match name {
             // As in SQLite, this has no effect in a transaction.
@@ -270,5 +279,25 @@ impl Session {
         if name == settings::CACHE_SIZE {
             self.size_cache();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use crate::session::snapshot_schema::tests::{database, run};
+
+    #[test]
+    fn a_session_in_an_unknown_state_runs_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut session = database(&directory).connect().unwrap();
+        session.distrust("load the schema", &"no memory");
+        let error = run(&mut session, "SELECT 1").unwrap_err();
+        assert!(
+            error
+                .to_string()
+                .contains("could not load the schema: no memory"),
+            "{error}"
+        );
     }
 }

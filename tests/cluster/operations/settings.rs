@@ -106,7 +106,8 @@ async fn an_incomplete_or_invalid_configuration_starts_nothing() {
             "conf is missing required settings",
         ),
         (NODE, "--config conf", "--data-dir"),
-        ("", "--join 127.0.0.1:0", "--id"),
+        ("", "--join 127.0.0.1:0", "--address"),
+        ("address = 127.0.0.1:1\ndata-dir = data", "--config conf", "set id, join or bootstrap"),
         ("", "--id 2 --bootstrap", "--address"),
         (
             "",

@@ -359,11 +359,17 @@ async fn administration_transfers_and_reads_from_any_node() {
                 node.check_cluster(&Client::builder()).await?;
                 node.describe().await?;
                 node.set_weight(0).await?;
+                node.configuration().await?;
                 (node.statements().await?, node.status().await?, node.typed_status().await?)
             };
             answered(db.add(1, &db.servers()[0]).await)?;
             answered(db.assign(1, Role::Voter).await)?;
             answered(db.set_successor_of(1, true).await)?;
+            (db.settings().await?, db.change_setting("standbys", None).await?);
+            answered(db.invite(std::time::Duration::ZERO).await.map(drop))?;
+            answered(db.rotate_secret("", false).await)?;
+            answered(db.authority().await.map(drop))?;
+            answered(db.forget_revocations().await)?;
             answered(db.remove(2).await)?;
             answered(db.force_assign(1, Role::Voter).await)?;
             answered(db.force_remove(2).await)?;
@@ -416,6 +422,8 @@ async fn user_management() {
     users.add(NewUser::new("root").admin()).await.unwrap();
     let cases = cases! { users: Users;
         users.add(NewUser::new("new").grant(Level::Read, "app")).await?;
+        users.add_with_token(NewUser::new("new")).await?;
+        answered(users.create_certificate("old", "label", None).await.map(drop))?;
         users.remove("old").await?;
         users.remove_even_if_last("old").await?;
         users.set_password("old", "secret").await?;

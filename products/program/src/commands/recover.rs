@@ -24,7 +24,7 @@ Examples:
   ferrolite serve --id 4 --address 10.0.0.4:9001 --data-dir /var/lib/ferrolite --join 10.0.0.2:9001
   ferrolite serve --id 5 --address 10.0.0.5:9001 --data-dir /var/lib/ferrolite --join 10.0.0.2:9001
   # move running clients and proxies to the new cluster, with the ID that recover has printed
-  ferrolite cluster successor-of OLD_CLUSTER --servers 10.0.0.2:9001
+  ferrolite cluster successor-of 3ff5ba75c9f585ce --servers 10.0.0.2:9001
 
 Use this command after a permanent loss of quorum, or to make an independent cluster from a copy of a data directory. \
 Writes that only other nodes held are lost. The node must be stopped. If several nodes survive, recover the one with the most recent log (highest term, then highest \
