@@ -26,6 +26,7 @@ pub const CLUSTER: u128 = 0xF00D;
 
 /// A scheduled event.
 #[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "most events are messages")]
 pub enum Pending {
     Deliver(Message),
     Appended {

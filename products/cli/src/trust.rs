@@ -69,7 +69,8 @@ impl TrustCommand {
                 )
             }
             Self::RotateSecret { file, new_ca, .. } => {
-                let secret = ferrolite_text::read(file).map_err(Error::file("cannot read", file))?;
+                let secret =
+                    ferrolite_text::read(file).map_err(Error::file("cannot read", file))?;
                 let rotated = client.rotate_secret(&secret, *new_ca).await;
                 rotated.map_err(Error::client("cannot replace the secret"))?;
                 ("done", "the cluster secret is replaced".to_owned())

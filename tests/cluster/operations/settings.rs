@@ -107,7 +107,11 @@ async fn an_incomplete_or_invalid_configuration_starts_nothing() {
         ),
         (NODE, "--config conf", "--data-dir"),
         ("", "--join 127.0.0.1:0", "--address"),
-        ("address = 127.0.0.1:1\ndata-dir = data", "--config conf", "set id, join or bootstrap"),
+        (
+            "address = 127.0.0.1:1\ndata-dir = data",
+            "--config conf",
+            "set id, join or bootstrap",
+        ),
         ("", "--id 2 --bootstrap", "--address"),
         (
             "",

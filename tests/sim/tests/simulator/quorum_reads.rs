@@ -36,7 +36,7 @@ fn a_statement_needs_one_round() {
         // Repetition changes the route.
         for sql in [COUNT, STREAMED, FAILING] {
             for turn in 0..12 {
-                let query = sessions[turn % 2].query(sql, Vec::new());
+                let query = sessions.get_mut(turn % 2).unwrap().query(sql, Vec::new());
                 assert_eq!(wakes(&cluster, query).await, 1, "{sql}");
             }
         }
