@@ -237,7 +237,10 @@ impl Raft {
         if seq < progress.min_seq || seq >= next_seq {
             return;
         }
-        progress.acked_seq = progress.acked_seq.max(seq);
+        // Sequence numbers restart with the process, so that of an earlier term's append proves nothing.
+        if outcome != AppendOutcome::StaleTerm {
+            progress.acked_seq = progress.acked_seq.max(seq);
+        }
         match outcome {
             AppendOutcome::StaleTerm => {}
             AppendOutcome::Accepted { matched } if matched > last => self.violation(),
