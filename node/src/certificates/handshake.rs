@@ -13,6 +13,9 @@ use tokio::time::timeout;
 use super::secured::Secured;
 use super::{Admission, Certificates, Chain, Scheme};
 
+/// How long a client's connection outlasts its secret. That client may have rotated it, and must get the response.
+const ROTATION_GRACE: Duration = Duration::from_millis(500);
+
 impl Certificates {
     /// Performs the server's handshake. Returns `None` if it takes longer than `time_limit`. `end` is called once the
     /// caller's certificate is no longer trusted.
@@ -56,7 +59,17 @@ impl Certificates {
             true => (chain.clone(), None, true),
             false => (Chain::new(), None, !self.are_required()),
         };
-        let watch = self.watch(watched, generation, end);
+        let (runtime, end) = (tokio::runtime::Handle::current(), Arc::new(end));
+        let is_patient = standing.admission == Some(Admission::SecretOfClient);
+        let watch = self.watch(watched, generation, move || {
+            match (is_patient, Arc::clone(&end)) {
+                (true, end) => drop(runtime.spawn(async move {
+                    tokio::time::sleep(ROTATION_GRACE).await;
+                    end();
+                })),
+                (false, end) => end(),
+            }
+        });
         Ok(Some(Secured {
             socket,
             chain,

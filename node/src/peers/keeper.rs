@@ -217,6 +217,8 @@ impl Keeper {
         };
         if let Some(change) = change {
             self.handle.change(change).await?;
+            // An invitation may be used at once.
+            self.adopt().await?;
         }
         Ok(response)
     }

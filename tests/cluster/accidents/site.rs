@@ -35,6 +35,7 @@ impl Site {
         let bucket = site.bucket().display().to_string();
         let backup = ["--backup", &bucket, "--backup-delay-ms", "100"];
         site.options.extend(backup.map(str::to_owned));
+        site.options.push("--backup-plaintext".to_owned());
         for id in 1..=3 {
             site.join(id).await?;
             site.cluster.promote(id).await;

@@ -64,7 +64,7 @@ async fn each_has_its_own_file() {
             fs::rename(directory.join(&file), directory.join(plain)).unwrap();
         }
     }
-    cluster.node(1).start(&[]).await;
+    cluster.node(1).start(&options).await;
     let client = cluster.client().await;
     for name in NAMES {
         let client = client.clone().with_database(name);

@@ -43,9 +43,9 @@ async fn data_backups_and_exports_are_private() {
     let mut options = Options::default();
     let bucket = root.join("backups/app");
     options.backup = Some(backup::Config::read(bucket.to_str().unwrap()).unwrap());
-    let first = Node::builder(1, "127.0.0.1:0", root.join("nodes/1")).options(options);
+    let first = Node::builder(1, "127.0.0.1:0", root.join("nodes/1")).options(options.clone());
     let first = first.bootstrap().start().await.unwrap();
-    let second = Node::builder(2, "127.0.0.1:0", root.join("nodes/2"));
+    let second = Node::builder(2, "127.0.0.1:0", root.join("nodes/2")).options(options);
     let second = second.join([first.address()]).start().await.unwrap();
     let succeeds = async |arguments: &[&str]| {
         let output = run(root, &[arguments, &["--servers", first.address()]].concat()).await;

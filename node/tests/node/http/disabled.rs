@@ -13,7 +13,8 @@ async fn requests_are_refused() {
     let root = tempfile::tempdir().unwrap();
     let leader = builder(root.path(), 1, "127.0.0.1:0").without_http();
     let leader = leader.bootstrap().start().await.unwrap();
-    let follower = ready(builder(root.path(), 2, "127.0.0.1:0").join([leader.address()])).await;
+    let follower = builder(root.path(), 2, "127.0.0.1:0").change_setting("no-http");
+    let follower = ready(follower.join([leader.address()])).await;
     let app = client(leader.address()).await;
     let script = "CREATE TABLE t(a); INSERT INTO t VALUES (7)";
     app.execute(script, params![]).await.unwrap();

@@ -555,3 +555,14 @@ async fn an_open_cluster_closes_once_its_last_member_has_the_secret() {
         [0, 1, 2]
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_holder_of_the_secret_can_rotate_it_and_then_loses_access() {
+    let (site, new) = (Site::new(1).await, new_secret().unwrap());
+    site.owner.rotate_secret(&new, false).await.unwrap();
+    eventually("the old secret ends", async || {
+        site.owner.execute("SELECT 1", ()).await.err()
+    })
+    .await;
+    connect(with(&new), site.nodes[0].address()).await.unwrap();
+}

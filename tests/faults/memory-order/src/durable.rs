@@ -3,7 +3,8 @@
 //! Two threads may sync the log concurrently without a lock, and publish their positions in any order. A thread that
 //! sees a position treats everything before it as durable.
 
-use loom::sync::Arc;
+use std::sync::Arc;
+
 use loom::sync::atomic::{AtomicU64, Ordering};
 use loom::thread;
 

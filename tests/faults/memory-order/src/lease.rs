@@ -5,7 +5,8 @@
 //! read older data. The network orders the new leader's response after that message, which is modelled by a release and
 //! an acquire.
 
-use loom::sync::Arc;
+use std::sync::Arc;
+
 use loom::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use loom::thread;
 
