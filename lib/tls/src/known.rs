@@ -1,4 +1,4 @@
-//! What a node's cluster has recorded about certificates from files.
+//! Replicated knowledge that changes how a node verifies certificates.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -8,7 +8,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use crate::Details;
 use crate::managed::Fingerprint;
 
-/// See the [module](self).
+/// What a node's cluster has recorded about certificates from files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Known {
     /// The keys of the members. Their certificates must still come from a trusted CA, but may have any dates and names.

@@ -12,7 +12,7 @@ use crate::cluster::Common;
 use crate::error::{Error, Result};
 use crate::report::ReportFormat;
 
-/// See the [module](self).
+/// The commands for clusters with TLS.
 #[derive(Debug, Clone, Subcommand)]
 pub enum TrustCommand {
     /// Print an invitation, which admits one node with `serve --join INVITATION`

@@ -45,7 +45,7 @@ async fn data_backups_and_exports_are_private() {
     options.backup = Some(backup::Config::read(bucket.to_str().unwrap()).unwrap());
     let first = Node::builder(1, "127.0.0.1:0", root.join("nodes/1")).options(options.clone());
     let first = first.bootstrap().start().await.unwrap();
-    let second = Node::builder(2, "127.0.0.1:0", root.join("nodes/2")).options(options);
+    let second = Node::builder(2, "127.0.0.1:0", root.join("nodes/2")).options(options.clone());
     let second = second.join([first.address()]).start().await.unwrap();
     let succeeds = async |arguments: &[&str]| {
         let output = run(root, &[arguments, &["--servers", first.address()]].concat()).await;
@@ -92,6 +92,7 @@ async fn data_backups_and_exports_are_private() {
     fs::set_permissions(&directory, Permissions::from_mode(0o750)).unwrap();
     fs::set_permissions(&database, Permissions::from_mode(0o640)).unwrap();
     let again = Node::builder(1, "127.0.0.1:0", &directory)
+        .options(options)
         .start()
         .await
         .unwrap();

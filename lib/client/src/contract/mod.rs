@@ -106,7 +106,7 @@ struct Transaction {
     loss: Option<Loss>,
 }
 
-/// See the [module](self).
+/// What a connection promises across failovers: which losses it reports, and which settings it restores.
 #[derive(Debug, Clone, Default)]
 pub struct Contract {
     pub(crate) owner: Owner,

@@ -15,7 +15,7 @@ use crate::losses::Losses;
 use crate::session::outcome::is_stale;
 use crate::{Client, Error, Result, Session, StaleClient};
 
-/// See the [module](self).
+/// The link over dqlite's protocol.
 #[derive(Debug)]
 pub struct Native {
     pub(super) client: Client,
