@@ -119,7 +119,11 @@ if __name__ == "__main__":
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
 def test_collected_connections_free_their_nodes(tmp_path):
     def open_files():
-        links = [os.path.realpath(f"/proc/self/fd/{name}") for name in os.listdir("/proc/self/fd")]
+        links = []
+        for name in os.listdir("/proc/self/fd"):
+            # A node that stops may close the descriptor meanwhile.
+            with contextlib.suppress(FileNotFoundError):
+                links.append(os.readlink(f"/proc/self/fd/{name}"))
         return [link for link in links if link.startswith(str(tmp_path))]
 
     for number in range(3):
