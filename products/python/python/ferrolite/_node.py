@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Iterable
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _native, _process
-from ._errors import UnavailableError, cannot_open
+from ._errors import OperationalError, UnavailableError, cannot_open
 from ._functions import Aggregate, Function
 from ._ownership import OWNER_LOCK, DirectoryInUseError, FileLock, advertised_address, socket_address
 from ._settings import DEFAULT_DATABASE, Access, File, NodeSettings
@@ -22,6 +23,18 @@ Option = bool | int | File | Iterable[str] | None
 
 # Options of `ferrolite serve` that have another form here, or none.
 _PROGRAM_OPTIONS = ("config", "data_dir", "help", "log_level")
+
+
+def _start(settings: NodeSettings) -> _native.Node:
+    """A process that ends abruptly may release the owner's lock just before that of its node, so the next owner waits for it."""
+    deadline = time.monotonic() + 1
+    while True:
+        try:
+            return _native.Node(settings)
+        except OperationalError as error:
+            if not settings.is_alone or "is in use by" not in str(error) or time.monotonic() > deadline:
+                raise
+        time.sleep(0.01)
 
 
 class Member(NamedTuple):
@@ -84,7 +97,7 @@ class Node:
         if address is None and not self._always_leads:
             raise ValueError("a member of a cluster needs an address")
         settings = NodeSettings(
-            id=id,
+            id=1 if id is None and address is None else id,
             secret=secret,
             address=address or advertised_address(self.directory),
             directory=self.directory,
@@ -109,7 +122,7 @@ class Node:
                 settings = settings._replace(relay=_relay.Relay(self.directory))
                 settings.options.append(f"--listen={socket_address(self.directory)}")
             _process.prepare_for_node()
-            self._native = _native.Node(settings)
+            self._native = _start(settings)
         except BaseException:
             if self._owner is not None:
                 self._owner.close()
