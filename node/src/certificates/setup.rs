@@ -118,7 +118,7 @@ impl Setup {
             }
             // A recovery has put the key aside, together with the data.
             (None, None) if key.is_none() && self.has_stored => {
-                return lacks("this node starts anew, so it needs --secret-file");
+                return lacks("this node starts with empty data, so it needs --secret-file");
             }
             (None, None) if key.is_none() => return Ok(None),
             (None, string) => {

@@ -17,7 +17,7 @@
 //! - **The captured databases** are listed in a replicated database, [`SWITCH`]. The journal reads that list from the
 //!   same log, so capture starts at the same entry on every node. If that database does not exist, the journal does no
 //!   work.
-//! - **A feed ends** when its database leaves that list, and begins anew when the database is deleted. Its earlier changes are
+//! - **A feed ends** when its database leaves that list, and restarts when the database is deleted. Its earlier changes are
 //!   then erased from the files.
 //! - **A failure blocks nothing.** A journal that cannot be written is discarded and restarted at a later checkpoint.
 //!   Its subscribers are notified of the gap, and another node may still have the changes. The journal also restarts if
