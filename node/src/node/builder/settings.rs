@@ -140,7 +140,7 @@ impl NodeBuilder {
             (
                 TLS,
                 self.certificates.is_some(),
-                self.choices.is_without_tls || self.secret.is_some(),
+                self.choices.is_without_tls,
             ),
             (
                 BACKUP,

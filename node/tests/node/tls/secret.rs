@@ -566,3 +566,13 @@ async fn the_holder_of_the_secret_can_rotate_it_and_then_loses_access() {
     .await;
     connect(with(&new), site.nodes[0].address()).await.unwrap();
 }
+
+/// The node would take its cluster for an open one that is getting its secret, and accept plaintext.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_secret_does_not_replace_certificate_files() {
+    let (root, issuer) = (tempfile::tempdir().unwrap(), super::Issuer::new());
+    let node = start(&at(root.path(), "a").certificates(issuer.node()).bootstrap()).await;
+    node.stop().await;
+    let refusal = failure(at(root.path(), "a").secret(new_secret().unwrap())).await;
+    assert!(refusal.contains("this node had TLS"), "{refusal}");
+}
