@@ -11,6 +11,9 @@ use crate::databases::live::{Lost, OpenRefusal};
 use crate::error::Error;
 use crate::storage::disk_space::Short;
 
+/// The message for a write by a client that may only read. It begins with SQLite's, on which clients match.
+pub(crate) const WRITE_DENIED: &str = "attempt to write a readonly database: the client has only the permission read on it; see `ferrolite user grant`";
+
 /// A message may quote a request of any size, and outlives that request's charge.
 const MAX_MESSAGE_BYTES: usize = 256 << 10;
 

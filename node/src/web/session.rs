@@ -172,6 +172,10 @@ impl WebSession {
     async fn note(&mut self, mut failure: failure::Failure) -> Failure {
         if let Some(kept) = &self.kept {
             failure = kept.database.explain(failure);
+            if failure.message == failure::WRITE_DENIED && kept.permit.rights().write {
+                "attempt to write a readonly database: the request or its transaction is read-only"
+                    .clone_into(&mut failure.message);
+            }
         }
         let ends = failure.close;
         if !ends && let Some(kept) = &mut self.kept {

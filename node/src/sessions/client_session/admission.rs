@@ -21,7 +21,7 @@ use crate::databases::live::Opening;
 use crate::scheduling::permits::{Permit, Purpose};
 use crate::scheduling::shortage::Job;
 use crate::sessions::engines::{Engine, Program, Role};
-use crate::sessions::failure::Failure;
+use crate::sessions::failure::{Failure, WRITE_DENIED};
 use crate::sessions::plans::{Cost, Plan};
 use crate::sessions::snapshots::WRITES;
 use crate::sessions::waiting::{Blocked, Grants, LockRequest, MAX_BEHIND_BYTES};
@@ -112,10 +112,7 @@ impl ClientSession {
 
     pub(super) fn check_writable(&self, statement: &Statement) -> Result<(), Failure> {
         match self.refuses_writes && statement.needs_write_lock() {
-            true => Err(Failure::new(
-                ErrorCode::READONLY,
-                "attempt to write a readonly database",
-            )),
+            true => Err(Failure::new(ErrorCode::READONLY, WRITE_DENIED)),
             false => Ok(()),
         }
     }
