@@ -12,11 +12,9 @@ use crate::sessions::deletion::LIMITS;
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
-const STORE: &str = "BEGIN IMMEDIATE; \
-    CREATE TABLE IF NOT EXISTS limits (database TEXT NOT NULL PRIMARY KEY, max_bytes INTEGER NOT NULL, read_only INTEGER NOT NULL); \
-    INSERT OR IGNORE INTO limits VALUES (?, 0, 0); \
-    UPDATE limits SET max_bytes = coalesce(?, max_bytes), read_only = coalesce(?, read_only) WHERE database = ?; \
-    COMMIT";
+pub(crate) const CREATE_LIMITS: &str = "CREATE TABLE IF NOT EXISTS limits (database TEXT NOT NULL PRIMARY KEY, max_bytes INTEGER NOT NULL, read_only INTEGER NOT NULL)";
+const STORE: &str = "INSERT OR IGNORE INTO limits VALUES (?, 0, 0); \
+    UPDATE limits SET max_bytes = coalesce(?, max_bytes), read_only = coalesce(?, read_only) WHERE database = ?";
 
 /// A change of limits. `None` keeps a value.
 #[derive(Debug, Clone, Copy)]
@@ -68,7 +66,8 @@ async fn store(handle: Handle, name: String, change: Change) -> Result<(), Failu
             .map_or(Value::Null, |it| Value::Integer(it.into())),
         Value::from(name.as_str()),
     ];
-    LIMITS.open(&handle).exec_text(STORE, values).await?;
+    let script = format!("BEGIN IMMEDIATE; {CREATE_LIMITS}; {STORE}; COMMIT");
+    LIMITS.open(&handle).exec_text(&script, values).await?;
     // A concurrent deletion may have ended the limits just before, and the next database of that name would inherit these.
     let is_being_deleted = handle.store.deleting.borrow().contains(&name);
     let exists = match is_being_deleted {

@@ -10,6 +10,7 @@ mod changes;
 mod drain;
 mod files;
 mod gate;
+mod lost_pragmas;
 mod metrics;
 mod missing_table;
 mod node_adapter;

@@ -33,6 +33,7 @@ pub(super) struct NodeAdapter {
     context: Arc<Context>,
     pool: Arc<Pool>,
     replicas: Replicas,
+    lost_pragmas: super::lost_pragmas::LostPragmas,
     started: SystemTime,
     history: Arc<History>,
 }
@@ -40,6 +41,7 @@ pub(super) struct NodeAdapter {
 impl NodeAdapter {
     pub(super) fn new(context: Arc<Context>, pool: Arc<Pool>, history: Arc<History>) -> Self {
         Self {
+            lost_pragmas: Default::default(),
             replicas: Replicas::new(context.handle.clone()),
             context,
             pool,
@@ -271,6 +273,28 @@ impl Node for NodeAdapter {
 
     fn horizon(&self) -> Horizon {
         self.context.handle.horizon()
+    }
+
+    async fn inherits_lost_pragma(&self, database: &str, user: &str) -> Result<bool, Failure> {
+        let is_inherited = self
+            .lost_pragmas
+            .is_inherited(self.handle(), database, user);
+        is_inherited
+            .await
+            .map_err(|it| http_failure(it.unchanged()))
+    }
+
+    async fn store_lost_pragma(
+        &self,
+        database: &str,
+        user: &str,
+        is_lost: bool,
+    ) -> Result<(), Failure> {
+        let stored = Box::pin(
+            self.lost_pragmas
+                .store(self.handle(), database, user, is_lost),
+        );
+        stored.await.map_err(http_failure)
     }
 
     async fn resolve(&self, database: &str, ticket: Ticket) -> Option<Outcome> {

@@ -210,6 +210,31 @@ async fn a_lost_pragma_outlasts_the_leader_until_its_client_ends_it() {
     assert_eq!(books(&cluster, "app").await, 0);
 }
 
+/// No node forwards a request, so only the cluster's data can carry the loss.
+#[tokio::test]
+async fn a_lost_pragma_follows_its_client_to_another_leader() {
+    let mut cluster = Cluster::start(3).await;
+    let [first, second, third] = [1, 2, 3].map(|id| cluster.node(id).address.clone());
+    cluster.transfer(1).await;
+    for database in ["app", "other"] {
+        send(&first, database, SCHEMA).await;
+    }
+    send(&first, "app", "PRAGMA foreign_keys = OFF").await;
+    cluster.transfer(2).await;
+    for sql in ["DELETE FROM author", "REPLACE INTO author VALUES (1)"] {
+        assert!(send(&second, "app", sql).await.contains(REFUSED), "{sql}");
+    }
+    send(&second, "other", "DELETE FROM author").await;
+    assert_eq!(
+        (books(&cluster, "app").await, books(&cluster, "other").await),
+        (1, 0)
+    );
+    send(&second, "app", "PRAGMA foreign_keys = ON").await;
+    cluster.transfer(3).await;
+    send(&third, "app", "DELETE FROM author").await;
+    assert_eq!(books(&cluster, "app").await, 0);
+}
+
 #[tokio::test]
 async fn a_lost_pragma_turns_off_no_foreign_key_of_another_client() {
     let mut cluster = Cluster::start(1).await;

@@ -7,8 +7,9 @@
 //! DROP TABLE. Only a DROP TABLE that belongs to the PRAGMA's own client runs without foreign keys, which completes a table rebuild.
 //!
 //! The leader and the node that forwards a request exchange what they know about its sender, so that a change of the leader loses nothing.
+//! A client may also move to other nodes, so the leader stores each loss in the cluster before it responds, by database and user name.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -21,9 +22,11 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::access::permit::Permit;
+use crate::call::Call;
 use crate::execution::sql::{is_write, pragma, sets_foreign_keys};
+use crate::failure::Failure;
 use crate::headers::{CONNECTION_ID, put};
-use crate::node::erased::AnySession;
+use crate::node::erased::{AnySession, DynNode};
 
 /// The sender's [`LostPragma`], between nodes.
 const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-lost-pragma");
@@ -90,11 +93,17 @@ impl LostPragma {
     }
 }
 
+/// A database and a user name, which is empty for a client without one.
+type Writer = (String, Arc<str>);
+
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct LostPragmas {
     hasher: RandomState,
     senders: Mutex<HashMap<Sender, LostPragma>>,
+    /// The losses that have begun or ended, until they are stored.
+    unstored: Mutex<VecDeque<(Writer, bool)>>,
+    storing: tokio::sync::Mutex<()>,
 }
 
 impl LostPragmas {
@@ -122,6 +131,22 @@ impl LostPragmas {
                     *own = other;
                 }
             });
+        }
+    }
+
+    pub(super) fn has_unstored(&self) -> bool {
+        !self.unstored.lock().is_empty()
+    }
+
+    /// Stores the losses in their order. A failure is not the client's to handle, because its statements have run.
+    pub(super) async fn store(&self, node: &dyn DynNode) {
+        let _storing = self.storing.lock().await;
+        let next = || self.unstored.lock().front().cloned();
+        while let Some(((database, user), is_lost)) = next() {
+            if let Err(failure) = node.store_lost_pragma(&database, &user, is_lost).await {
+                log::warn!(database, reason = failure.message; "cannot store a client's lost PRAGMA foreign_keys for later leaders");
+            }
+            self.unstored.lock().pop_front();
         }
     }
 
@@ -161,17 +186,44 @@ pub(super) struct ForeignKeys {
     intent: Intent,
     /// The stream has asked for [`ForeignKeyActions::Refuse`].
     refuses: bool,
+    /// `None` if the client cannot write.
+    writer: Option<Writer>,
+    /// Its user has lost the PRAGMA under an earlier leader.
+    is_inherited: bool,
 }
 
 impl ForeignKeys {
-    pub(super) fn new(lost: &Arc<LostPragmas>, sender: Sender) -> Self {
-        Self {
+    pub(super) async fn new(
+        lost: &Arc<LostPragmas>,
+        node: &dyn DynNode,
+        call: &Call,
+    ) -> Result<Self, Failure> {
+        let user = || call.permit.user().cloned().unwrap_or_default();
+        let writer = call
+            .permit
+            .rights()
+            .write
+            .then(|| (call.database.clone(), user()));
+        let is_inherited = match &writer {
+            Some((database, user)) => node.inherits_lost_pragma(database, user).await?,
+            None => false,
+        };
+        Ok(Self {
             lost: Arc::clone(lost),
-            sender,
+            sender: lost.sender(&call.database, &call.permit, &call.headers),
             connection: None,
             intent: Intent::None,
             refuses: false,
-        }
+            writer,
+            is_inherited,
+        })
+    }
+
+    fn store_later(&self, is_lost: bool) {
+        self.lost
+            .unstored
+            .lock()
+            .extend(self.writer.clone().map(|it| (it, is_lost)));
     }
 
     pub(super) fn begin_request(&mut self, headers: &HeaderMap) {
@@ -213,9 +265,12 @@ impl ForeignKeys {
         }
         // A PRAGMA inside a transaction has no effect.
         let has_own_pragma = matches!(self.intent, Intent::Off { .. });
-        let (mut is_refused, mut is_rebuild) = (has_own_pragma || self.refuses, false);
+        let (mut is_refused, mut is_rebuild) =
+            (has_own_pragma || self.refuses || self.is_inherited, false);
+        let mut is_ended = setting == Some(true) && std::mem::take(&mut self.is_inherited);
         if let Some(lost) = self.lost.senders.lock().get_mut(&self.sender) {
             if setting == Some(true) {
+                is_ended |= lost.scope == Scope::All;
                 lost.turn_on(self.connection);
             } else if lost.scope != Scope::None {
                 if is_write(sql) {
@@ -225,6 +280,9 @@ impl ForeignKeys {
                 is_rebuild =
                     drops_table(sql) && (has_own_pragma || lost.has_writer(lost.connection));
             }
+        }
+        if is_ended {
+            self.store_later(false);
         }
         session.set_foreign_key_actions(match self.intent {
             Intent::On { .. } => ForeignKeyActions::Run,
@@ -246,6 +304,9 @@ impl Drop for ForeignKeys {
             } => Scope::Own,
             _ => return,
         };
+        if scope == Scope::All {
+            self.store_later(true);
+        }
         self.lost.change(self.sender, |lost| {
             if scope >= lost.scope {
                 (lost.scope, lost.connection) = (scope, self.connection);

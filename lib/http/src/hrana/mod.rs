@@ -70,7 +70,7 @@ impl Hrana {
 
 /// Handles a Hrana request.
 pub(crate) async fn answer(api: &Hrana, call: Call) -> Result<Response<Body>, Refusal> {
-    match (call.route, &call.method) {
+    let response = match (call.route, &call.method) {
         // Version probe.
         ("/v1" | "/v2" | "/v3", &Method::GET) => {
             Ok(reply(StatusCode::OK, JSON, Body::Whole("{}".into())))
@@ -83,7 +83,11 @@ pub(crate) async fn answer(api: &Hrana, call: Call) -> Result<Response<Body>, Re
             StatusCode::METHOD_NOT_ALLOWED,
             "method not allowed",
         )),
+    };
+    if api.lost_pragmas.has_unstored() {
+        Box::pin(api.lost_pragmas.store(&*api.context.node)).await;
     }
+    response
 }
 
 /// Reads and parses a request body. Also returns the reservations that cover the result.
@@ -158,8 +162,7 @@ async fn resume(
     if lost == Loss::Transaction && !is_replay && first.is_some_and(baton::rolls_back) {
         session.control("BEGIN").await?;
     }
-    let sender = api.lost_pragmas.sender(database, permit, &call.headers);
-    let mut foreign_keys = ForeignKeys::new(&api.lost_pragmas, sender);
+    let mut foreign_keys = ForeignKeys::new(&api.lost_pragmas, &*api.context.node, call).await?;
     foreign_keys.begin_request(&call.headers);
     let mut stream = Stream::new(database.clone(), session, foreign_keys, &api.context.memory);
     stream.extent = permit.rights().access_level();

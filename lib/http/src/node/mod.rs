@@ -300,6 +300,25 @@ pub trait Node: Send + Sync + 'static {
         Horizon::default()
     }
 
+    /// Whether an earlier leader has [stored](Self::store_lost_pragma) a loss of this user that has not ended.
+    fn inherits_lost_pragma(
+        &self,
+        _database: &str,
+        _user: &str,
+    ) -> impl Future<Output = Result<bool, Failure>> + Send {
+        async { Ok(false) }
+    }
+
+    /// Stores for later leaders whether a user's `PRAGMA foreign_keys = OFF` has ended with its stream. Requires the leader.
+    fn store_lost_pragma(
+        &self,
+        _database: &str,
+        _user: &str,
+        _is_lost: bool,
+    ) -> impl Future<Output = Result<(), Failure>> + Send {
+        async { Ok(()) }
+    }
+
     /// Returns what has become of the request with a ticket, or `None` if the caller should ask the leader again.
     fn resolve(
         &self,

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | Grants | before the deletion: [`GRANTS`] |
 //! | The size limit and the write block | before the deletion: [`LIMITS`] |
+//! | The lost PRAGMAs of its libSQL clients | before the deletion: [`LOST_PRAGMAS`] |
 //! | The change feed, and with it the changes that a webhook has not delivered | before the deletion: [`FEED`] |
 //! | The pages for embedded replicas | before the deletion: [`REPLICA_HISTORY`] |
 //! | The database's file, its sessions and attachments | with the [deletion's entry](crate::storage::deletion) |
@@ -11,7 +12,7 @@
 //! | Statement statistics, sizes and cached pages | when a node applies that entry, or a later snapshot |
 //! | Its pages in the log | seconds later, in each node's purge |
 //!
-//! Each of the first four is a transaction of a system database. They come first, so that a failover can leave a database without
+//! Each of the first five is a transaction of a system database. They come first, so that a failover can leave a database without
 //! its state, but never state without its database. Repeating the deletion completes it.
 
 use std::pin::Pin;
@@ -44,6 +45,10 @@ const GRANTS: NamedState = NamedState {
 pub(crate) const LIMITS: NamedState = NamedState {
     database: schema::LIMITS_DATABASE,
     tables: &["limits"],
+};
+pub(crate) const LOST_PRAGMAS: NamedState = NamedState {
+    database: schema::LIMITS_DATABASE,
+    tables: &["lost_pragma"],
 };
 pub(crate) const FEED: NamedState = NamedState {
     database: schema::CHANGES_DATABASE,
@@ -139,6 +144,7 @@ async fn run(handle: &Handle, name: &str) -> Result<(), Failure> {
         GRANTS.end(handle, name).await?;
     }
     LIMITS.end(handle, name).await?;
+    LOST_PRAGMAS.end(handle, name).await?;
     FEED.end(handle, name).await?;
     REPLICA_HISTORY.end(handle, name).await?;
     Ok(handle.delete_database(name.to_owned()).await?)

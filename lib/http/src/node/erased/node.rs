@@ -42,6 +42,12 @@ object_safe!(DynNode: Sync for T where T: Node {
     fn attached_activity(&self) -> AttachedActivity { Node::attached_activity(self) }
     fn horizon(&self) -> Horizon { Node::horizon(self) }
     fn resolve<'a>(&'a self, database: &'a str, ticket: Ticket) -> Boxed<'a, Option<Outcome>> { Box::pin(Node::resolve(self, database, ticket)) }
+    fn inherits_lost_pragma<'a>(&'a self, database: &'a str, user: &'a str) -> Fallible<'a, bool> {
+        Box::pin(Node::inherits_lost_pragma(self, database, user))
+    }
+    fn store_lost_pragma<'a>(&'a self, database: &'a str, user: &'a str, is_lost: bool) -> Fallible<'a> {
+        Box::pin(Node::store_lost_pragma(self, database, user, is_lost))
+    }
     fn remove(&self, member: u64) -> Fallible<'_> { Box::pin(Node::remove(self, member)) }
     fn force_remove(&self, member: u64) -> Fallible<'_> { Box::pin(Node::force_remove(self, member)) }
     fn transfer(&self, to: Option<u64>) -> Fallible<'_> { Box::pin(Node::transfer(self, to)) }
