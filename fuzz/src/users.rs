@@ -1,6 +1,6 @@
 //! Fuzz target for authentication input: tokens from clients, and keys, hashes and user files from administrators.
 
-use ferrolite_users::{Directory, Key, Principal, password, rqlite};
+use ferrolite_users::{Directory, Entry, Key, Principal, password, rqlite};
 
 use crate::Target;
 
@@ -23,7 +23,15 @@ const NOW: u64 = 1_800_000_000;
 pub fn users_text(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let mut directory = Directory::default();
-    directory.add_key(Key::read(ISSUER).expect("it is a key"));
+    let (name, key) = ("issuer".to_owned(), Key::read(ISSUER).expect("it is a key"));
+    directory.insert(Entry::Key {
+        name: name.clone(),
+        key,
+    });
+    directory.insert(Entry::User {
+        name,
+        password: None,
+    });
     if let Ok(person) = directory.bearer(&text, NOW) {
         assert!(matches!(person, Principal::Bearer(_)), "{text}");
         let signature = text.rsplit('.').next().expect("a token has parts");

@@ -1,6 +1,6 @@
 //! The holder of a verified JSON Web Token, and the key of its issuer.
 
-use crate::rights::Grants;
+use crate::rights::{Grants, Level};
 
 /// The tolerated clock skew, in seconds.
 pub(crate) const LEEWAY: u64 = 60;
@@ -22,8 +22,18 @@ impl Key {
 pub struct Bearer {
     /// The key that signed the token.
     pub(crate) key: Key,
-    pub(crate) grants: Grants,
+    pub(crate) scope: Scope,
     pub(crate) until: Option<u64>,
+}
+
+/// The databases to which a token applies.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(not(feature = "authentication"), allow(dead_code))]
+pub(crate) enum Scope {
+    /// Those that its claims name.
+    Named(Grants),
+    /// Those of the user who has the name of its key, at most with this level.
+    OfKey(Level),
 }
 
 impl Bearer {

@@ -58,7 +58,8 @@ impl CredentialCache {
         Some(mac.finalize().into_bytes().into())
     }
 
-    /// Returns the principal for which identical credentials were verified, unless the entry has expired.
+    /// Returns the principal for which identical credentials were verified, unless the entry has expired. The caller checks that it
+    /// is still [current](crate::Directory::is_current).
     #[must_use]
     pub fn get(&self, credentials: &Credentials, now: Instant) -> Option<&Principal> {
         let (principal, until) = self.entries.get(&self.digest(credentials)?)?;

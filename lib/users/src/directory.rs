@@ -1,8 +1,8 @@
 //! The user directory: a node's in-memory copy of the users, tokens, keys and grants of its cluster.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
-use crate::bearer::{Bearer, Key};
+use crate::bearer::{Bearer, Key, Scope};
 use crate::rights::{Grants, Level, Rights};
 use crate::schema::EVERY;
 #[cfg(feature = "authentication")]
@@ -39,10 +39,43 @@ pub enum Principal {
     Bearer(Bearer),
 }
 
-#[derive(Debug, Default)]
-struct User {
-    password: Option<String>,
-    grants: Grants,
+/// What one row of the [users database](crate::schema) means.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Entry {
+    /// A user.
+    User {
+        /// The user name.
+        name: String,
+        /// The password hash.
+        password: Option<String>,
+    },
+    /// A permission. If its name is not in use, it records a removed user.
+    Grant {
+        /// A user name, or [all clients](EVERY).
+        user: String,
+        /// A database name or a [prefix](crate::schema::prefix).
+        database: String,
+        /// The access level.
+        level: Level,
+    },
+    /// A random token.
+    Token {
+        /// The token's hash.
+        hash: [u8; 32],
+        /// The user whom it authenticates.
+        user: String,
+        /// The expiry, in seconds since the Unix epoch.
+        until: Option<u64>,
+    },
+    /// A public key for verifying signed tokens.
+    Key {
+        /// The name of the user whose grants apply to tokens that name no database.
+        name: String,
+        /// The key.
+        key: Key,
+    },
+    /// A user or a key that cannot be read. It keeps authentication enabled.
+    Unreadable,
 }
 
 #[derive(Debug)]
@@ -54,46 +87,64 @@ struct IssuedToken {
 /// The in-memory copy of a cluster's users.
 #[derive(Debug, Default)]
 pub struct Directory {
-    users: HashMap<String, User>,
-    /// The grants that apply to all clients, including anonymous ones.
-    public: Grants,
+    /// The password hashes, by user name.
+    users: HashMap<String, Option<String>>,
+    grants: HashMap<String, Grants>,
     tokens: HashMap<[u8; 32], IssuedToken>,
-    keys: Vec<Key>,
+    keys: Vec<(String, Key)>,
     /// Accepted values of a signed token's `aud` claim.
     audiences: Vec<String>,
-    /// The names of removed users.
-    removed: HashSet<String>,
-    is_corrupt: bool,
+    unreadable: usize,
 }
 
 impl Directory {
-    /// Adds a user, with an optional password hash.
-    pub fn add_user(&mut self, name: String, password: Option<String>) {
-        self.users.entry(name).or_default().password = password;
-    }
-
-    /// Grants `level` on a database to a user that was [already added](Self::add_user), or to [all clients](EVERY). Any
-    /// other name is recorded as that of a removed user.
-    pub fn allow(&mut self, user: &str, database: String, level: Level) {
-        let grants = match self.users.get_mut(user) {
-            Some(user) => &mut user.grants,
-            None if user == EVERY => &mut self.public,
-            None => {
-                self.removed.insert(user.to_owned());
-                return;
+    /// Adds an entry. The order of entries does not matter.
+    pub fn insert(&mut self, entry: Entry) {
+        match entry {
+            Entry::User { name, password } => drop(self.users.insert(name, password)),
+            Entry::Grant {
+                user,
+                database,
+                level,
+            } => {
+                self.grants
+                    .entry(user)
+                    .or_default()
+                    .allow_by_prefix(database, level);
             }
-        };
-        grants.allow_by_prefix(database, level);
+            Entry::Token { hash, user, until } => {
+                drop(self.tokens.insert(hash, IssuedToken { user, until }))
+            }
+            Entry::Key { name, key } => self.keys.push((name, key)),
+            Entry::Unreadable => self.unreadable += 1,
+        }
     }
 
-    /// Adds a user's token, with an optional expiry in seconds since the Unix epoch.
-    pub fn add_token(&mut self, hash: [u8; 32], user: String, until: Option<u64>) {
-        self.tokens.insert(hash, IssuedToken { user, until });
-    }
-
-    /// Adds a public key for verifying signed tokens.
-    pub fn add_key(&mut self, key: Key) {
-        self.keys.push(key);
+    /// Removes an entry that was inserted, and any other of the same user, of the same user and database, or of the same token.
+    pub fn remove(&mut self, entry: &Entry) {
+        match entry {
+            Entry::User { name, .. } => drop(self.users.remove(name)),
+            Entry::Grant { user, database, .. } => {
+                let is_last = self
+                    .grants
+                    .get_mut(user)
+                    .is_some_and(|it| it.revoke(database));
+                if is_last {
+                    self.grants.remove(user);
+                }
+            }
+            Entry::Token { hash, .. } => drop(self.tokens.remove(hash)),
+            Entry::Key { name, key } => {
+                if let Some(at) = self
+                    .keys
+                    .iter()
+                    .position(|it| (&it.0, &it.1) == (name, key))
+                {
+                    self.keys.remove(at);
+                }
+            }
+            Entry::Unreadable => self.unreadable = self.unreadable.saturating_sub(1),
+        }
     }
 
     /// Sets the audiences that signed tokens may name. By default a token that names one is rejected.
@@ -104,29 +155,24 @@ impl Directory {
     /// Whether this is the name of a user or of a removed user. Removing a user must not turn the user's certificate into a node's.
     #[must_use]
     pub fn is_user_name(&self, name: &str) -> bool {
-        self.users.contains_key(name) || !self.is_empty() && self.removed.contains(name)
+        self.users.contains_key(name)
+            || !self.is_empty() && name != EVERY && self.grants.contains_key(name)
     }
 
     fn is_node(&self, name: Option<&str>) -> bool {
         name.is_none_or(|name| !self.is_user_name(name))
     }
 
-    /// Records that a user or a key could not be read. The directory then counts as not empty, so authentication stays
-    /// enabled.
-    pub fn note_damage(&mut self) {
-        self.is_corrupt = true;
-    }
-
     /// Returns whether there are no users and no keys, and none failed to load.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.users.is_empty() && self.keys.is_empty() && !self.is_corrupt
+        self.users.is_empty() && self.keys.is_empty() && self.unreadable == 0
     }
 
     /// Returns a user's password hash, if the user exists and has a password.
     #[must_use]
     pub fn password(&self, name: &str) -> Option<&str> {
-        self.users.get(name)?.password.as_deref()
+        self.users.get(name)?.as_deref()
     }
 
     /// Authenticates a bearer token.
@@ -137,7 +183,7 @@ impl Directory {
     pub fn bearer(&self, token: &str, now: u64) -> Result<Principal, InvalidToken> {
         self.check_token(token, now).map_err(|error| match error {
             TokenError::Invalid(why) => why,
-            TokenError::Audience => InvalidToken::Unknown,
+            TokenError::Audience | TokenError::Unscoped => InvalidToken::Unknown,
         })
     }
 
@@ -151,7 +197,57 @@ impl Directory {
         match self.tokens.get(&hash) {
             Some(issued) if issued.is_valid_at(now) => Ok(Principal::Token(hash)),
             Some(_) => Err(InvalidToken::Expired.into()),
-            None => jwt::check(token, &self.keys, &self.audiences, now).map(Principal::Bearer),
+            None => {
+                let keys = self.keys.iter().map(|(_, key)| key);
+                let bearer = jwt::check(token, keys, &self.audiences, now)?;
+                match self.has_scope(&bearer) {
+                    true => Ok(Principal::Bearer(bearer)),
+                    false => Err(TokenError::Unscoped),
+                }
+            }
+        }
+    }
+
+    /// Returns whether the credentials that have authenticated the principal would still do so at `now`, in seconds since the Unix
+    /// epoch. The audience of a signed token is not checked again.
+    #[must_use]
+    pub fn is_current(&self, principal: &Principal, now: u64) -> bool {
+        match principal {
+            Principal::User { name, password } => self.password(name) == Some(password),
+            Principal::Token(hash) => self.tokens.get(hash).is_some_and(|it| it.is_valid_at(now)),
+            Principal::Bearer(bearer) => {
+                bearer.is_valid_at(now)
+                    && self.keys.iter().any(|(_, key)| *key == bearer.key)
+                    && self.has_scope(bearer)
+            }
+            Principal::Stranger | Principal::Local | Principal::Holder { .. } => true,
+        }
+    }
+
+    /// The users that have the name of this key.
+    fn users_of<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a str> {
+        let named = self
+            .keys
+            .iter()
+            .filter(move |(name, own)| own == key && self.users.contains_key(name));
+        named.map(|(name, _)| name.as_str())
+    }
+
+    fn has_scope(&self, bearer: &Bearer) -> bool {
+        matches!(bearer.scope, Scope::Named(_)) || self.users_of(&bearer.key).next().is_some()
+    }
+
+    fn bearer_rights(&self, bearer: &Bearer, database: &str) -> Rights {
+        match &bearer.scope {
+            Scope::Named(grants) => grants.rights(database),
+            Scope::OfKey(most) => {
+                let levels = self
+                    .users_of(&bearer.key)
+                    .map(|name| self.grants_of(name).on(database));
+                let mut grants = Grants::default();
+                grants.allow(database, levels.max().unwrap_or_default().min(*most));
+                grants.rights(database)
+            }
         }
     }
 
@@ -177,10 +273,8 @@ impl Directory {
                 Some(issued) if issued.is_valid_at(now) => self.user_rights(&issued.user, database),
                 _ => self.public_rights(database),
             },
-            Principal::Bearer(bearer)
-                if bearer.is_valid_at(now) && self.keys.contains(&bearer.key) =>
-            {
-                self.with_public_rights(bearer.grants.rights(database), database)
+            Principal::Bearer(bearer) if self.is_current(principal, now) => {
+                self.with_public_rights(self.bearer_rights(bearer, database), database)
             }
             Principal::Bearer(_) => self.public_rights(database),
         }
@@ -222,23 +316,35 @@ impl Directory {
         }
     }
 
+    fn grants_of(&self, name: &str) -> &Grants {
+        self.grants.get(name).unwrap_or(Grants::NONE)
+    }
+
+    /// The grants that apply to all clients, including anonymous ones. A user of that name does not share its own.
+    fn public(&self) -> &Grants {
+        match self.users.contains_key(EVERY) {
+            true => Grants::NONE,
+            false => self.grants_of(EVERY),
+        }
+    }
+
     fn user_rights(&self, name: &str, database: &str) -> Rights {
-        match self.users.get(name) {
-            Some(user) => self.with_public_rights(user.grants.rights(database), database),
-            None => self.public_rights(database),
+        match self.users.contains_key(name) {
+            true => self.with_public_rights(self.grants_of(name).rights(database), database),
+            false => self.public_rights(database),
         }
     }
 
     fn public_rights(&self, database: &str) -> Rights {
         Rights {
             // Read access to all databases includes listing them.
-            status: self.public.on(EVERY) > Level::None,
-            ..self.public.rights(database)
+            status: self.public().on(EVERY) > Level::None,
+            ..self.public().rights(database)
         }
     }
 
     fn with_public_rights(&self, own: Rights, database: &str) -> Rights {
-        let all = self.public.rights(database);
+        let all = self.public().rights(database);
         Rights {
             database: own.database.max(all.database),
             status: own.status,
@@ -260,15 +366,32 @@ mod tests {
     use crate::schema::DATABASE;
     use crate::token::Token;
 
+    fn account(name: &str, password: &str) -> Entry {
+        let (name, password) = (name.into(), Some(password.into()));
+        Entry::User { name, password }
+    }
+
+    fn grant(user: &str, database: &str, level: Level) -> Entry {
+        let (user, database) = (user.into(), database.into());
+        Entry::Grant {
+            user,
+            database,
+            level,
+        }
+    }
+
     fn directory() -> Directory {
         let mut directory = Directory::default();
-        for name in ["root", "bob"] {
-            directory.add_user(name.into(), Some(format!("the hash of {name}")));
+        for entry in [
+            account("root", "the hash of root"),
+            grant("root", EVERY, Level::Admin),
+            grant("bob", "shop", Level::Write),
+            account("bob", "the hash of bob"),
+            grant(EVERY, "news", Level::Read),
+            grant("eve", "shop", Level::Admin),
+        ] {
+            directory.insert(entry);
         }
-        directory.allow("root", EVERY.into(), Level::Admin);
-        directory.allow("bob", "shop".into(), Level::Write);
-        directory.allow(EVERY, "news".into(), Level::Read);
-        directory.allow("eve", "shop".into(), Level::Admin);
         directory
     }
 
@@ -306,7 +429,9 @@ mod tests {
         );
         assert_eq!(directory.name_of(&bob, 0), Some("bob"));
         // A login becomes invalid when the password changes.
-        directory.add_user("bob".into(), Some("another".into()));
+        assert!(directory.is_current(&bob, 0));
+        directory.insert(account("bob", "another"));
+        assert!(!directory.is_current(&bob, 0));
         assert_eq!(level(&directory, &bob, "shop"), Level::None);
         for nobody in [&bob, &Principal::Stranger, &Principal::Local] {
             assert_eq!(directory.name_of(nobody, 0), None);
@@ -317,8 +442,40 @@ mod tests {
     #[test]
     fn corrupt_directory_is_not_empty() {
         let mut directory = Directory::default();
-        directory.note_damage();
+        directory.insert(Entry::Unreadable);
         assert!(!directory.is_empty());
+    }
+
+    /// A signed token that names no database has the grants of the user with its key's name, but never administers.
+    #[test]
+    fn signed_tokens_need_a_scope() {
+        use crate::jwt::tests::{ALL, ONE, RAW};
+
+        let mut directory = directory();
+        let key = |name: &str| Entry::Key {
+            name: name.into(),
+            key: Key::read(RAW).unwrap(),
+        };
+        // A removed user lends no grants.
+        directory.insert(key("eve"));
+        assert_eq!(directory.check_token(ALL, 0), Err(TokenError::Unscoped));
+        let named = directory.check_token(ONE, 0).unwrap();
+        assert_eq!(level(&directory, &named, "shop"), Level::Read);
+
+        directory.insert(key("bob"));
+        let bearer = directory.check_token(ALL, 0).unwrap();
+        let levels =
+            |it: &Directory| ["shop", "other", DATABASE].map(|name| level(it, &bearer, name));
+        assert_eq!(levels(&directory), [Level::Write, Level::None, Level::None]);
+        directory.remove(&key("bob"));
+        assert_eq!(levels(&directory), [Level::None; 3]);
+        assert!(!directory.is_current(&bearer, 0));
+        directory.insert(key("root"));
+        assert_eq!(
+            levels(&directory),
+            [Level::Write, Level::Write, Level::None]
+        );
+        assert!(!directory.rights(&bearer, EVERY, 0).cluster);
     }
 
     /// A certificate authenticates the user of the same name. Nodes have all rights, as has every trusted certificate
@@ -361,7 +518,9 @@ mod tests {
         let mut directory = directory();
         let token = Token::random().unwrap();
         let hash = *TokenHash::of(token.as_str()).as_bytes();
-        directory.add_token(hash, "bob".into(), Some(100));
+        let (user, until) = ("bob".into(), Some(100));
+        let entry = Entry::Token { hash, user, until };
+        directory.insert(entry.clone());
         let bearer = directory.bearer(token.as_str(), 99).unwrap();
         let level = |now| directory.rights(&bearer, "shop", now).database;
         assert_eq!((level(99), level(100)), (Level::Write, Level::None));
@@ -372,7 +531,7 @@ mod tests {
             Err(InvalidToken::Expired)
         );
         assert_eq!(directory.bearer("guessed", 0), Err(InvalidToken::Unknown));
-        directory.tokens.clear();
+        directory.remove(&entry);
         assert_eq!(directory.rights(&bearer, "shop", 0).database, Level::None);
     }
 }

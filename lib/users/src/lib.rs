@@ -8,7 +8,7 @@
 //! ```
 //!
 //! - [`schema`] defines how users are stored: as rows of a database that is replicated like any other.
-//! - A [`Directory`] is the in-memory form of those rows. It returns the [`Rights`] of a [`Principal`] on a database.
+//! - A [`Directory`] is the in-memory form of those rows, with an [`Entry`] for each. It returns the [`Rights`] of a [`Principal`] on a database.
 //! - A client presents [`Credentials`], which [`password`], [`Token`] and [`Key`] verify.
 //! - [`CredentialCache`] avoids verifying the same password repeatedly, and [`LoginThrottle`] delays attempts after
 //!   failures.
@@ -39,7 +39,7 @@ mod token;
 
 pub use bearer::{Bearer, Key};
 pub use credentials::Credentials;
-pub use directory::{Directory, Principal};
+pub use directory::{Directory, Entry, Principal};
 pub use rights::{Grants, Level, Rights};
 #[cfg(feature = "authentication")]
 pub use {

@@ -55,6 +55,11 @@ pub struct Grants {
 }
 
 impl Grants {
+    pub(crate) const NONE: &Self = &Self {
+        names: BTreeMap::new(),
+        prefixes: BTreeMap::new(),
+    };
+
     /// Grants `level` on a database, or on [every](EVERY) database.
     pub fn allow(&mut self, database: impl Into<String>, level: Level) {
         let known = self.names.entry(database.into()).or_default();
@@ -71,6 +76,15 @@ impl Grants {
             }
             None => self.allow(database, level),
         }
+    }
+
+    /// Undoes [`allow_by_prefix`](Self::allow_by_prefix). Returns whether no grant is left.
+    pub(crate) fn revoke(&mut self, database: &str) -> bool {
+        match prefix(database).filter(|it| !it.is_empty()) {
+            Some(prefix) => self.prefixes.remove(prefix),
+            None => self.names.remove(database),
+        };
+        self == Self::NONE
     }
 
     /// Returns the level on a database: the highest of the grants on its name, its prefixes and every database.

@@ -40,19 +40,23 @@ pub fn prefix(database: &str) -> Option<&str> {
     (!prefix.contains('*')).then_some(prefix)
 }
 
-/// The statements that create any missing tables.
-pub const TABLES: [&str; 4] = [
+/// The statements that create any missing tables and indexes.
+pub const TABLES: [&str; 6] = [
     "CREATE TABLE IF NOT EXISTS user (name TEXT NOT NULL PRIMARY KEY, password TEXT)",
     "CREATE TABLE IF NOT EXISTS allowed (user TEXT NOT NULL, database TEXT NOT NULL, level TEXT NOT NULL, PRIMARY KEY (user, database))",
     "CREATE TABLE IF NOT EXISTS token (hash BLOB NOT NULL PRIMARY KEY, user TEXT NOT NULL, name TEXT NOT NULL, until INTEGER)",
     "CREATE TABLE IF NOT EXISTS public_key (name TEXT NOT NULL PRIMARY KEY, bytes BLOB NOT NULL)",
+    "CREATE INDEX IF NOT EXISTS allowed_database ON allowed (database, level)",
+    "CREATE INDEX IF NOT EXISTS token_user ON token (user)",
 ];
 
 /// Sets a user's password hash. A user who has logged in by password may run exactly this statement for their own name.
 pub const CHANGE_PASSWORD: &str = "UPDATE user SET password = ? WHERE name = ?";
 
-/// Reads all tables in one snapshot. Each row has the name of its table, followed by its columns.
-pub const READ: &str = "SELECT 'user', name, password, NULL FROM user \
-    UNION ALL SELECT 'allowed', user, database, level FROM allowed \
-    UNION ALL SELECT 'token', user, hash, until FROM token \
-    UNION ALL SELECT 'public_key', name, bytes, NULL FROM public_key";
+/// The tables and their columns that determine who has access.
+pub const COLUMNS: [(&str, &[&str]); 4] = [
+    ("user", &["name", "password"]),
+    ("allowed", &["user", "database", "level"]),
+    ("token", &["user", "hash", "until"]),
+    ("public_key", &["name", "bytes"]),
+];

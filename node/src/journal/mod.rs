@@ -48,6 +48,7 @@ use self::decoder::Decoder;
 use self::readers::Readers;
 use self::segment_set::SegmentSet;
 pub(crate) use self::segment_set::{Cursor, Limits, ReadError, Stored};
+use self::watched::Watched;
 use self::webhook::Webhook;
 use crate::error::Error;
 use crate::storage::commit_times::CommitTimes;
@@ -73,6 +74,8 @@ pub(crate) struct Journal {
     switched: AtomicU64,
     applied: watch::Sender<Index>,
     pub(crate) readers: Readers,
+    /// The commits of the users database, which the node's [users](crate::users) follow.
+    pub(crate) users: Watched,
     /// A recent end of the journal, and when it was last sought.
     recent_end: Mutex<(Option<Cursor>, Option<Instant>)>,
     /// The node is shutting down.
@@ -113,6 +116,7 @@ impl Journal {
         Ok(Arc::new(Self {
             segment_set,
             readers,
+            users: Watched::default(),
             recent_end: Mutex::default(),
             switched: AtomicU64::new(if is_known { 1 } else { 0 }),
             applied: watch::Sender::new(store.mark.done()),
@@ -130,11 +134,15 @@ impl Journal {
             self.switched.store(index, Ordering::Release);
             self.readers.wake_all(index);
         }
+        if name == ferrolite_users::schema::DATABASE {
+            self.users.note(only_part);
+        }
         self.readers.wake(name, index, only_part);
     }
 
     /// A snapshot has replaced the entries up to `index`.
     pub(crate) fn skipped(&self, index: Index) {
+        self.users.note(None);
         self.readers.wake_watched();
         self.readers.wake_all(index);
         self.applied(index);

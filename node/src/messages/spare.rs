@@ -6,6 +6,7 @@
 //!   1 question  u64 number of the question · u64 version of the users that the spare has
 //!   2 answer    u64 number of the question · u64 version of the users · u64 log index of their last change
 //!               · their rows, or nothing if the spare has this version
+//!   3 changes   as an answer, but with the rows that were added and removed since the spare's version
 //! ```
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -16,6 +17,7 @@ const VERSION: u8 = 1;
 const NOTICE: u8 = 0;
 const QUESTION: u8 = 1;
 const ANSWER: u8 = 2;
+const CHANGES: u8 = 3;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub(crate) struct UsersAnswer {
     pub(crate) number: u64,
     pub(crate) version: u64,
     pub(crate) changed: Index,
+    /// Whether `rows` has only the changes since the question's version. That needs cluster version 2.
+    pub(crate) is_partial: bool,
     /// Empty if the question named this version.
     pub(crate) rows: Bytes,
 }
@@ -66,7 +70,7 @@ impl SpareMessage {
                 out.put_u64_le(question.version);
             }
             Self::Answer(answer) => {
-                out.put_u8(ANSWER);
+                out.put_u8(if answer.is_partial { CHANGES } else { ANSWER });
                 out.put_u64_le(answer.number);
                 out.put_u64_le(answer.version);
                 out.put_u64_le(answer.changed);
@@ -87,7 +91,8 @@ impl SpareMessage {
                 number: bytes.try_get_u64_le().ok()?,
                 version: bytes.try_get_u64_le().ok()?,
             }),
-            ANSWER => Self::Answer(UsersAnswer {
+            kind @ (ANSWER | CHANGES) => Self::Answer(UsersAnswer {
+                is_partial: kind == CHANGES,
                 number: bytes.try_get_u64_le().ok()?,
                 version: bytes.try_get_u64_le().ok()?,
                 changed: bytes.try_get_u64_le().ok()?,
@@ -108,9 +113,9 @@ mod tests {
     proptest! {
         /// Exactly the complete messages are accepted, and they encode to the same bytes.
         #[test]
-        fn any_bytes_are_read(kind in 0..4_u8, rest in proptest::collection::vec(any::<u8>(), 0..32)) {
+        fn any_bytes_are_read(kind in 0..5_u8, rest in proptest::collection::vec(any::<u8>(), 0..32)) {
             let framed = [&[SPARE, VERSION, kind][..], &rest].concat();
-            let is_complete = matches!((kind, rest.len()), (NOTICE, 0) | (QUESTION, 16) | (ANSWER, 24..));
+            let is_complete = matches!((kind, rest.len()), (NOTICE, 0) | (QUESTION, 16) | (ANSWER | CHANGES, 24..));
             let encoded = SpareMessage::decode(framed.clone().into()).map(|message| {
                 let (head, rows) = message.encode();
                 [head, rows].concat()

@@ -93,7 +93,7 @@ pub(crate) struct Access {
     /// Changes when the node applies a change to the users.
     applied: watch::Receiver<u64>,
     /// Changes shortly afterwards, when the node has loaded them.
-    loaded: watch::Receiver<Arc<LoadedUsers>>,
+    loaded: watch::Receiver<LoadedUsers>,
     /// When the client's token expires, as Unix time in seconds.
     expiry: Option<u64>,
 }
@@ -157,7 +157,7 @@ impl Access {
         let identified = self.subject.users.identify(&self.caller, credentials).await;
         self.subject.person = identified.map_err(|refused| {
             let code = match refused {
-                Refused::Wrong | Refused::Unsupported => ErrorCode::AUTH,
+                Refused::Wrong | Refused::Unscoped | Refused::Unsupported => ErrorCode::AUTH,
                 Refused::Throttled | Refused::Unavailable => ErrorCode::BUSY,
             };
             Failure::new(code, refused.to_string())
@@ -199,7 +199,7 @@ impl Access {
         else {
             return false;
         };
-        let known = Arc::clone(&self.subject.users.known.borrow());
+        let known = self.subject.users.known.borrow();
         let directory = known.directory.as_ref();
         if directory.and_then(|known| known.password(own)) != Some(shown) {
             return false;

@@ -2,7 +2,7 @@
 
 use ferrolite_users::{Credentials, Principal};
 
-use super::{Caller, Users, verification};
+use super::{Caller, LoadedUsers, Users, verification};
 
 /// Why authentication failed. The client gets no further detail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -10,6 +10,11 @@ pub(crate) enum Refused {
     /// The name, the password or the token is wrong.
     #[error("wrong user name, password or token")]
     Wrong,
+    /// The token has a valid signature, but applies to no database.
+    #[error(
+        "the token names no database; give it the claim id or p, or add a user with the name of its key and the permissions for such tokens"
+    )]
+    Unscoped,
     /// Logins are throttled after too many failures.
     #[error("too many failed logins from this address; try again in a minute")]
     Throttled,
@@ -29,8 +34,7 @@ pub(crate) enum Refused {
 impl Users {
     /// Whether the cluster has users, or they are not loaded yet.
     pub(crate) fn may_have_users(&self) -> bool {
-        let known = self.known.borrow();
-        known.directory.as_ref().is_none_or(|it| !it.is_empty())
+        self.known.borrow().has_users() != Some(false)
     }
 
     /// The reason why no client can log in, if the cluster has users and this build cannot verify credentials.
@@ -49,14 +53,11 @@ impl Users {
         if *credentials == Credentials::Nobody {
             return Ok(caller.person());
         }
-        let known = self.known().await;
-        let Some(directory) = &known.directory else {
-            return Err(Refused::Unavailable);
-        };
-        if directory.is_empty() {
+        match self.with_known(LoadedUsers::has_users).await {
+            None => Err(Refused::Unavailable),
             // A cluster without users ignores credentials.
-            return Ok(caller.person());
+            Some(false) => Ok(caller.person()),
+            Some(true) => self.verify(caller, credentials).await,
         }
-        self.verify(caller, credentials, &known, directory).await
     }
 }

@@ -1,26 +1,58 @@
-//! The in-memory copy of the users, reloaded whenever their database changes.
+//! Keeps the in-memory users current. A reload takes a snapshot of their database, and applies the rows that differ from the
+//! [previous one](super::pages).
+//!
+//! The replica collects the numbers of the written pages. Those that a reload takes cover its snapshot, but may also belong to later
+//! commits, so the next reload compares them again. Whatever else changes a database closes its engine first: an import, a snapshot of
+//! the cluster, a repair or a change of the leader. All pages are compared after that.
 
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ferrolite_consensus::Index;
-use ferrolite_users::schema::{DATABASE, READ};
+use ferrolite_users::schema::DATABASE;
 use ferrolite_users::{Directory, Level};
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::ErrorCode;
+use tokio::time::timeout;
 
 use super::authenticate::Refused;
+use super::pages::Pages;
+use super::rows::Change;
 use super::{LoadedUsers, Origin, Users, verification};
+use crate::databases::live::LiveDatabase;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
-use crate::sessions::internal_queries::query;
 use crate::sessions::staleness::Staleness;
 
-/// Returns no row for a users database that a client has created without any tables.
-pub(super) const HAS_TABLES: &str = "SELECT 1 FROM sqlite_schema WHERE type = 'table' LIMIT 1";
+/// How long a leader waits for its own disk, which a quorum may have overtaken, before it compares all pages instead.
+const APPLY_TIMEOUT: Duration = Duration::from_millis(50);
 /// Timeout for the users database to become readable.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before a failed reload is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// What one reload passes on to the next.
+#[derive(Debug, Default)]
+pub(super) struct Previous {
+    pages: Pages,
+    /// The version of the users that these pages hold.
+    version: u64,
+    engine: Weak<LiveDatabase>,
+    /// The written pages that it took, if they were known.
+    written: Option<Vec<u32>>,
+}
+
+/// A new version of the users.
+pub(super) struct Update {
+    /// The version to which the changes apply, or `None` if they are all rows.
+    pub(super) base: Option<u64>,
+    pub(super) changes: Vec<Change>,
+    pub(super) version: u64,
+    /// The last log entry that has changed the users.
+    pub(super) changed: Index,
+    pub(super) origin: Origin,
+}
 
 impl Users {
     /// Reloads the users on every change, for as long as the node runs.
@@ -63,39 +95,156 @@ impl Users {
 
     /// Reloads the users now.
     pub(crate) async fn renew(&self) -> Result<(), Failure> {
-        let _reading = self.reading.lock().await;
+        let mut previous = self.reading.lock().await;
         let changed = *self.handle.store.users_changed.borrow();
-        let rows = self.read(changed).await?;
-        self.install(rows, changed, self.next_number(), Origin::Files);
+        let (next, base, changes) = match self.open(changed).await {
+            Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => Default::default(),
+            opened => self.compare(&mut opened?, &mut previous).await?,
+        };
+        let version = base
+            .filter(|_| changes.is_empty())
+            .unwrap_or_else(|| self.next_number());
+        let origin = Origin::Files;
+        match self.install(Update {
+            base,
+            changes,
+            version,
+            changed,
+            origin,
+        }) {
+            true => *previous = Some(Previous { version, ..next }),
+            false => return Err(Failure::new(ErrorCode::BUSY, "the users were discarded")),
+        }
         Ok(())
     }
 
-    /// Replaces the users. The caller holds the lock for reloads.
-    pub(super) fn install(
+    /// Opens the users database on any node, even without a leader. It includes the log up to the entry `from`.
+    async fn open(&self, from: Index) -> Result<ClientDatabase, Failure> {
+        let staleness = Some(Staleness::Unlimited);
+        let options = OpenOptions::new(DATABASE, Level::Read, staleness, OPEN_TIMEOUT);
+        let mut database = ClientDatabase::open(&self.handle, options, Create::OnWrite).await?;
+        // If other clients already have the database open, it may not include the latest entries yet.
+        let attached = database.session()?.attached.as_ref();
+        if let Some(mut progress) = attached.map(|attached| attached.progress()) {
+            let arrived =
+                timeout(OPEN_TIMEOUT, progress.wait_for(|applied| *applied >= from)).await;
+            if !matches!(arrived, Ok(Ok(_))) {
+                return Err(Failure::new(
+                    ErrorCode::BUSY,
+                    "the users database was closed",
+                ));
+            }
+        }
+        Ok(database)
+    }
+
+    /// Returns the changes since the previous reload, and their [base](Update::base).
+    async fn compare(
         &self,
-        rows: Vec<Vec<Value>>,
-        changed: Index,
-        version: u64,
-        origin: Origin,
-    ) {
-        let mut directory = directory(rows.clone());
-        if !verification::IS_SUPPORTED && !directory.is_empty() && !self.has_loaded_users() {
+        opened: &mut ClientDatabase,
+        previous: &mut Option<Previous>,
+    ) -> Result<(Previous, Option<u64>, Vec<Change>), Failure> {
+        let session = opened.session()?;
+        let (database, leads) = (Arc::clone(&session.database), session.attached.is_none());
+        let (engine, copied) = (Arc::downgrade(&database), Arc::clone(&database));
+        let snapshot = run_blocking(move || copied.sql.copy()).await??;
+        // A follower's engine gets only applied entries. A leader's may have transactions that are lost later.
+        let mut is_applied = true;
+        if leads {
+            database.commits.wait(database.observable()).await?;
+            let committed = self.handle.store.committed.load(Ordering::Relaxed);
+            let mut applied = self.handle.journal.progress();
+            let applied = timeout(APPLY_TIMEOUT, applied.wait_for(|it| *it >= committed)).await;
+            is_applied = matches!(applied, Ok(Ok(_)));
+        }
+        let written = self.handle.journal.users.take();
+        let previous = previous
+            .take()
+            .filter(|it| self.known.borrow().is_at(it.version));
+        let earlier = previous
+            .as_ref()
+            .filter(|it| is_applied && it.engine.ptr_eq(&engine));
+        let suspects =
+            earlier.and_then(|it| Some([&it.written.as_ref()?[..], written.as_ref()?].concat()));
+        let page_bytes = self.handle.store.page_size as usize;
+        let read = move || {
+            let advanced = previous.and_then(|it| {
+                Some((
+                    Some(it.version),
+                    it.pages.advance(&snapshot, page_bytes, suspects).ok()?,
+                ))
+            });
+            let all = || {
+                Pages::default()
+                    .advance(&snapshot, page_bytes, None)
+                    .map(|it| (None, it))
+            };
+            advanced.map_or_else(all, Ok)
+        };
+        let (base, (pages, changes)) = run_blocking(read).await?.map_err(|error| match database
+            .sql
+            .is_closed()
+        {
+            true => Failure::new(ErrorCode::BUSY, "the users database was closed"),
+            false => error.into(),
+        })?;
+        Ok((
+            Previous {
+                pages,
+                version: 0,
+                engine,
+                written,
+            },
+            base,
+            changes,
+        ))
+    }
+
+    /// Applies an update, unless the users do not have its base. The caller holds the lock for reloads.
+    pub(super) fn install(&self, update: Update) -> bool {
+        let Update {
+            base,
+            changes,
+            version,
+            changed,
+            origin,
+        } = update;
+        let had_users = self.has_loaded_users();
+        let mut is_installed = true;
+        if let Some(base) = base {
+            self.known.send_if_modified(|known| {
+                is_installed = known.is_at(base);
+                let Some(directory) = known.directory.as_mut().filter(|_| is_installed) else {
+                    return false;
+                };
+                known.rows.apply(directory, Some(base), changes);
+                let is_new = (known.version, known.changed) != (version, changed);
+                (known.version, known.changed, known.origin) = (version, changed, origin);
+                is_new
+            });
+        } else {
+            // Requests use the previous users until these are complete.
+            let mut other = LoadedUsers {
+                version,
+                changed,
+                origin,
+                ..LoadedUsers::default()
+            };
+            let mut directory = Directory::default();
+            other.rows.apply(&mut directory, None, changes);
+            self.known.send_modify(|known| {
+                directory.accept_audiences(self.audiences());
+                other.directory = Some(directory);
+                std::mem::swap(known, &mut other);
+            });
+        }
+        if !verification::IS_SUPPORTED && !had_users && self.has_loaded_users() {
             log::warn!(
                 "{}; clients that must log in are refused",
                 Refused::Unsupported
             );
         }
-        self.known.send_modify(|known| {
-            directory.accept_audiences(self.audiences());
-            *known = Arc::new(LoadedUsers {
-                directory: Some(directory),
-                changed,
-                rows,
-                version,
-                origin,
-            });
-        });
-        self.verifier.clear();
+        is_installed
     }
 
     fn audiences(&self) -> Vec<String> {
@@ -104,160 +253,18 @@ impl Users {
 
     /// Applies the cluster's current audiences to the loaded users.
     pub(crate) fn follow_settings(&self) {
+        // They concern only later logins.
         self.known.send_if_modified(|known| {
-            if known.rows.is_empty() {
-                return false;
-            }
-            let (mut directory, rows) = (directory(known.rows.clone()), known.rows.clone());
-            directory.accept_audiences(self.audiences());
-            let directory = Some(directory);
-            *known = Arc::new(LoadedUsers {
-                directory,
-                rows,
-                ..**known
-            });
-            true
+            known
+                .directory
+                .iter_mut()
+                .for_each(|it| it.accept_audiences(self.audiences()));
+            false
         });
         self.verifier.clear();
     }
 
     fn has_loaded_users(&self) -> bool {
-        let known = self.known.borrow();
-        known.directory.as_ref().is_some_and(|it| !it.is_empty())
-    }
-
-    /// Reads the users on any node, even without a leader. The result includes the log up to the entry `from`.
-    async fn read(&self, from: Index) -> Result<Vec<Vec<Value>>, Failure> {
-        let staleness = Some(Staleness::Unlimited);
-        let options = OpenOptions::new(DATABASE, Level::Read, staleness, OPEN_TIMEOUT);
-        let mut database = match ClientDatabase::open(&self.handle, options, Create::OnWrite).await
-        {
-            Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => {
-                return Ok(Vec::new());
-            }
-            opened => opened?,
-        };
-        // If other clients already have the database open, it may not include the latest entries yet.
-        let attached = database.session()?.attached.as_ref();
-        if let Some(mut progress) = attached.map(|attached| attached.progress()) {
-            let arrived = progress.wait_for(|applied| *applied >= from);
-            let arrived = tokio::time::timeout(OPEN_TIMEOUT, arrived).await;
-            if !matches!(arrived, Ok(Ok(_))) {
-                return Err(Failure::new(
-                    ErrorCode::BUSY,
-                    "the users database was closed",
-                ));
-            }
-        }
-        if query(&mut database, HAS_TABLES, Vec::new())
-            .await?
-            .is_empty()
-        {
-            return Ok(Vec::new());
-        }
-        query(&mut database, READ, Vec::new()).await
-    }
-}
-
-/// Builds the directory from its rows. An invalid row grants nothing.
-fn directory(mut rows: Vec<Vec<Value>>) -> Directory {
-    let mut directory = Directory::default();
-    // Users come first, because permissions are attached to them.
-    let is_user = |row: &[Value]| matches!(row, [Value::Text(table), ..] if table == "user");
-    rows.sort_by_key(|row| !is_user(row));
-    let mut unread = 0;
-    for row in rows {
-        unread += u32::from(take(&mut directory, row).is_none());
-    }
-    if unread > 0 {
-        log::warn!(rows = unread; "ignoring invalid users, permissions, tokens or keys in the users database");
-    }
-    directory
-}
-
-/// Adds a row to the directory. Returns `None` if it is invalid.
-fn take(directory: &mut Directory, row: Vec<Value>) -> Option<()> {
-    let [table, name, second, third] = <[Value; 4]>::try_from(row).ok()?;
-    let text = |value| match value {
-        Value::Text(text) => Some(text),
-        _ => None,
-    };
-    match text(table)?.as_str() {
-        "user" => match text(name) {
-            Some(name) => directory.add_user(name, text(second)),
-            None => {
-                directory.note_damage();
-                return None;
-            }
-        },
-        "allowed" => {
-            let level = Level::of_name(&text(third)?)?;
-            directory.allow(&text(name)?, text(second)?, level);
-        }
-        "token" => {
-            let Value::Blob(hash) = second else {
-                return None;
-            };
-            let until = match third {
-                Value::Null => None,
-                Value::Integer(until) => Some(u64::try_from(until).unwrap_or(0)),
-                _ => return None,
-            };
-            directory.add_token(<[u8; 32]>::try_from(&*hash).ok()?, text(name)?, until);
-        }
-        _ => {
-            if !verification::add_key(directory, &second) {
-                directory.note_damage();
-                return None;
-            }
-        }
-    }
-    Some(())
-}
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-
-    use super::*;
-
-    fn text(text: &str) -> Value {
-        Value::Text(text.to_owned())
-    }
-
-    /// Invalid rows grant no access, and unreadable users or keys do not turn authentication off.
-    #[test]
-    fn rows_that_make_no_sense() {
-        assert!(directory(Vec::new()).is_empty());
-        let blob = |bytes: &'static [u8]| Value::Blob(Bytes::from_static(bytes));
-        for (row, is_closed) in [
-            ([text("user"), Value::Null, Value::Null, Value::Null], true),
-            (
-                [text("public_key"), text("k"), blob(&[0; 32]), Value::Null],
-                true,
-            ),
-            (
-                [text("public_key"), text("k"), text("k"), Value::Null],
-                true,
-            ),
-            // Their user was removed.
-            (
-                [text("allowed"), text("eve"), text("*"), text("admin")],
-                false,
-            ),
-            (
-                [text("token"), text("eve"), blob(&[1; 32]), Value::Null],
-                false,
-            ),
-            (
-                [text("token"), text("eve"), blob(b"short"), Value::Null],
-                false,
-            ),
-        ] {
-            let directory = directory(vec![row.to_vec()]);
-            assert_eq!(directory.is_empty(), !is_closed, "{row:?}");
-            let rights = directory.rights(&ferrolite_users::Principal::Stranger, "shop", 0);
-            assert_eq!(rights, ferrolite_users::Rights::default(), "{row:?}");
-        }
+        self.known.borrow().has_users() == Some(true)
     }
 }

@@ -76,8 +76,9 @@ impl Users {
         caller: &Caller,
         description: &str,
     ) -> Option<Caller> {
-        let known = self.known().await;
-        let is_node = known.directory.is_some() && self.is_node(&known, &caller.person());
+        let is_node = self
+            .with_known(|known| known.directory.is_some() && self.is_node(known, &caller.person()))
+            .await;
         if !is_node && !caller.is_local {
             return None;
         }

@@ -1,7 +1,7 @@
 //! Authentication and authorization.
 //!
 //! The cluster's users are rows in a [database](ferrolite_users::schema) that is replicated like any other. Each node
-//! keeps them in memory and reloads them when that database changes ([`cache`]), so they are available even without a
+//! keeps them in memory and applies the changes of that database ([`cache`]), so they are available even without a
 //! leader. A [spare] copies them from the leader. Credentials are [verified](verification) once and then cached for a few minutes.
 //!
 //! Without users and TLS, every client has all rights. Otherwise an anonymous client may only query the leader
@@ -15,6 +15,8 @@ mod authenticate;
 mod cache;
 mod caller;
 mod nodes;
+mod pages;
+mod rows;
 mod spare;
 #[cfg_attr(not(feature = "users"), path = "verification/disabled.rs")]
 mod verification;
@@ -26,11 +28,11 @@ use std::time::Duration;
 
 use ferrolite_consensus::Index;
 use ferrolite_users::{Credentials, Directory, Level, Principal, Rights};
-use ferrolite_wire::Value;
 use tokio::sync::watch;
 
 pub(crate) use self::access::{Access, LOGIN_BYTES, LOGIN_TIMEOUT, Need, Subject};
 pub(crate) use self::caller::Caller;
+use self::rows::Rows;
 use self::spare::Confirmations;
 use self::verification::Verifier;
 pub(crate) use self::verification::check_new_hash;
@@ -48,9 +50,10 @@ pub(crate) struct Users {
     handle: Handle,
     /// Connects to other members, and has the node's certificates.
     calls: Arc<Connector>,
-    known: watch::Sender<Arc<LoadedUsers>>,
+    /// Changed in place, so a borrow is short and never nested.
+    known: watch::Sender<LoadedUsers>,
     /// Serializes reloads, so that the latest one wins.
-    reading: tokio::sync::Mutex<()>,
+    reading: tokio::sync::Mutex<Option<cache::Previous>>,
     verifier: Verifier,
     /// Numbers the versions of the users, and a spare's questions. Starts at random, so that processes do not collide.
     numbers: AtomicU64,
@@ -65,10 +68,21 @@ struct LoadedUsers {
     /// The last log entry that had changed the users at that time.
     changed: Index,
     /// The rows that `directory` was built from.
-    rows: Vec<Vec<Value>>,
+    rows: Rows,
     /// Identifies these rows.
     version: u64,
     origin: Origin,
+}
+
+impl LoadedUsers {
+    fn is_at(&self, version: u64) -> bool {
+        self.directory.is_some() && self.version == version
+    }
+
+    /// Whether authentication is enabled, if that is known.
+    fn has_users(&self) -> Option<bool> {
+        self.directory.as_ref().map(|it| !it.is_empty())
+    }
 }
 
 /// Where a node has its users from.
@@ -94,7 +108,7 @@ impl Users {
         Ok(Self {
             numbers: AtomicU64::new(known.version.wrapping_add(1)),
             confirmations: Confirmations::default(),
-            known: watch::Sender::new(Arc::new(known)),
+            known: watch::Sender::new(known),
             reading: tokio::sync::Mutex::default(),
             verifier: Verifier::new()?,
             calls,
@@ -123,14 +137,15 @@ impl Users {
         forwarded_user: Option<&str>,
         database: &str,
     ) -> (Rights, Option<Arc<str>>) {
-        let known = self.known().await;
         let person = self.identify(caller, credentials).await.unwrap_or_default();
-        let name = if self.is_node(&known, &person) {
-            forwarded_user.map(Arc::from)
-        } else {
-            name_in(&known, &person)
+        let read = |known: &LoadedUsers| {
+            let name = match self.is_node(known, &person) {
+                true => forwarded_user.map(Arc::from),
+                false => name_in(known, &person),
+            };
+            (self.rights_in(known, &person, database), name)
         };
-        (self.rights_in(&known, &person, database), name)
+        self.with_known(read).await
     }
 
     /// Returns those of `databases` that the caller may read.
@@ -141,8 +156,10 @@ impl Users {
         mut databases: BTreeSet<String>,
     ) -> BTreeSet<String> {
         let person = self.identify(caller, credentials).await.unwrap_or_default();
-        let known = self.known().await;
-        databases.retain(|name| self.rights_in(&known, &person, name).database >= Level::Read);
+        self.with_known(|known| {
+            databases.retain(|name| self.rights_in(known, &person, name).database >= Level::Read)
+        })
+        .await;
         databases
     }
 
@@ -156,29 +173,25 @@ impl Users {
         }
     }
 
-    /// The users, including every change that the node has applied, unless they cannot be reloaded in time.
-    async fn known(&self) -> Arc<LoadedUsers> {
+    /// Reads the users, including every change that the node has applied, unless they cannot be reloaded in time.
+    async fn with_known<T>(&self, read: impl FnOnce(&LoadedUsers) -> T) -> T {
         let changed = *self.handle.store.users_changed.borrow();
-        let is_new =
-            |known: &Arc<LoadedUsers>| known.directory.is_some() && known.changed >= changed;
+        let is_new = |known: &LoadedUsers| known.directory.is_some() && known.changed >= changed;
         {
             let known = self.known.borrow();
-            if is_new(&known) {
-                return Arc::clone(&known);
+            if is_new(&known) || self.is_spare() {
+                return read(&known);
             }
-        }
-        if self.is_spare() {
-            return Arc::clone(&self.known.borrow());
         }
         let mut sees = self.known.subscribe();
         let limit = self.handle.vitals.allow_for_syncs(RELOAD_TIMEOUT);
-        if let Ok(Ok(known)) = tokio::time::timeout(limit, sees.wait_for(is_new)).await {
-            return Arc::clone(&known);
-        }
-        let known = Arc::clone(&self.known.borrow());
-        let had_users = known.directory.as_ref().is_some_and(|had| !had.is_empty());
+        drop(tokio::time::timeout(limit, sees.wait_for(is_new)).await);
+        let known = self.known.borrow();
         // A stale empty directory would grant all rights, although users may exist now.
-        if had_users { known } else { Arc::default() }
+        match is_new(&known) || known.has_users() == Some(true) {
+            true => read(&known),
+            false => read(&LoadedUsers::default()),
+        }
     }
 }
 

@@ -4,7 +4,6 @@
 //! cluster: a name remains a node's if the operator has listed it, if it is on this node's own certificate, or if a
 //! member presents it at its address.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_consensus::NodeId;
@@ -43,8 +42,7 @@ impl Users {
 
     /// Whether the caller may add itself as the node at `address`.
     pub(super) fn may_join(&self, caller: &Caller, address: &str) -> bool {
-        let known = Arc::clone(&self.known.borrow());
-        let is_admitted = match (caller.standing.admission, &known.directory) {
+        let is_admitted = match (caller.standing.admission, &self.known.borrow().directory) {
             (Some(Admission::Secret | Admission::Invitation), _) => true,
             (Some(Admission::Certificate { is_ours }), Some(users)) => {
                 let name = caller
@@ -93,11 +91,11 @@ impl Users {
         let mut users = self.known.subscribe();
         let read = users.wait_for(|known| known.directory.is_some());
         drop(tokio::time::timeout(USERS_TIMEOUT, read).await);
-        let (known, person) = (users.borrow().clone(), caller.person());
-        if !self.is_node(&known, &person) {
+        let is_node = || self.is_node(&self.known.borrow(), &caller.person());
+        if !is_node() {
             self.look_up_certificate(*id).await;
         }
-        (!self.is_node(&known, &person)).then(|| {
+        (!is_node()).then(|| {
             "the certificate has the name of a user, so it is not a node certificate; if it should be, list the name in --tls-node-names"
                 .to_owned()
         })

@@ -1,18 +1,18 @@
 //! The users on a spare, which has no current users database.
 //!
-//! A spare keeps a copy of the leader's users in memory, and confirms it before it authenticates a request.
+//! A spare keeps a copy of the leader's users in memory, and confirms it before it authenticates a request. The leader answers with the
+//! changes since the spare's version, or with all rows if it does not know them.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use ferrolite_consensus::{Index, NodeId};
+use ferrolite_consensus::{Configuration, Index, NodeId};
 use ferrolite_users::{Credentials, Directory};
-use ferrolite_wire::Value;
-use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
+use super::cache::Update;
+use super::rows::{Change, Row};
 use super::{LoadedUsers, Origin, Users};
 use crate::messages::PeerMessage;
 use crate::messages::spare::{SpareMessage, UsersAnswer, UsersQuestion};
@@ -41,42 +41,36 @@ impl Confirmations {
     }
 }
 
-/// A value of the users database, as it is sent to a spare.
-#[derive(Serialize, Deserialize)]
-enum Field {
-    Null,
-    Integer(i64),
-    Text(String),
-    Blob(Vec<u8>),
+/// Returns `None` if the users are not loaded. Only a spare that `takes_changes` gets a partial answer.
+fn answer(
+    known: &LoadedUsers,
+    question: UsersQuestion,
+    takes_changes: bool,
+) -> Option<UsersAnswer> {
+    known.directory.as_ref()?;
+    let changes = || known.rows.since(question.version).filter(|_| takes_changes);
+    let (is_partial, rows) = if question.version == known.version {
+        (false, Vec::new())
+    } else if let Some(changes) = changes() {
+        (true, postcard::to_allocvec(&changes).ok()?)
+    } else {
+        (false, postcard::to_allocvec(&known.rows.all()).ok()?)
+    };
+    Some(UsersAnswer {
+        number: question.number,
+        version: known.version,
+        changed: known.changed,
+        is_partial,
+        rows: Bytes::from(rows),
+    })
 }
 
-fn encode(rows: &[Vec<Value>]) -> Option<Bytes> {
-    let field = |value: &Value| match value {
-        Value::Null => Field::Null,
-        Value::Integer(number) => Field::Integer(*number),
-        Value::Text(text) => Field::Text(text.clone()),
-        Value::Blob(bytes) => Field::Blob(bytes.to_vec()),
-        // No column accepts other types, and none accepts an empty blob.
-        _ => Field::Blob(Vec::new()),
-    };
-    let rows = rows.iter().map(|row| row.iter().map(field).collect());
-    let rows: Vec<Vec<Field>> = rows.collect();
-    postcard::to_allocvec(&rows).ok().map(Bytes::from)
-}
-
-fn decode(bytes: &[u8]) -> Option<Vec<Vec<Value>>> {
-    let value = |field| match field {
-        Field::Null => Value::Null,
-        Field::Integer(number) => Value::Integer(number),
-        Field::Text(text) => Value::Text(text),
-        Field::Blob(bytes) => Value::Blob(bytes.into()),
-    };
-    let rows: Vec<Vec<Field>> = postcard::from_bytes(bytes).ok()?;
-    let rows = rows.into_iter();
-    Some(
-        rows.map(|row| row.into_iter().map(value).collect())
-            .collect(),
-    )
+fn decode(answer: &UsersAnswer) -> postcard::Result<Vec<Change>> {
+    if answer.is_partial {
+        return postcard::from_bytes(&answer.rows);
+    }
+    let rows: Vec<Row> = postcard::from_bytes(&answer.rows)?;
+    Ok(rows.into_iter().map(Change::Added).collect())
 }
 
 impl Users {
@@ -109,20 +103,16 @@ impl Users {
         loop {
             inbox.has_questions.notified().await;
             let questions = std::mem::take(&mut *inbox.questions.lock());
-            let known = self.known().await;
-            for (spare, question) in questions {
-                let rows = match known.directory {
-                    None => None,
-                    Some(_) if question.version == known.version => Some(Bytes::new()),
-                    Some(_) => encode(&known.rows),
-                };
-                let Some(rows) = rows else { continue };
-                let answer = SpareMessage::Answer(UsersAnswer {
-                    number: question.number,
-                    version: known.version,
-                    changed: known.changed,
-                    rows,
-                });
+            let takes_changes = self.handle.with_status(|it| {
+                it.cluster_version() > Some(Configuration::FIRST_CLUSTER_VERSION)
+            });
+            let answer_all = |known: &LoadedUsers| {
+                let answer =
+                    |(spare, question)| Some((spare, answer(known, question, takes_changes)?));
+                Vec::from_iter(questions.into_iter().filter_map(answer))
+            };
+            for (spare, answer) in self.with_known(answer_all).await {
+                let answer = SpareMessage::Answer(answer);
                 self.handle
                     .send(Event::Send(spare, PeerMessage::Spare(answer)));
             }
@@ -139,9 +129,16 @@ impl Users {
         let answer = answers.wait_for(|it| it.as_ref().is_some_and(|it| it.number == number));
         let answer = answer.await.ok()?.clone()?;
         if !answer.rows.is_empty() {
-            let rows = decode(&answer.rows)?;
-            let _reading = self.reading.lock().await;
-            self.install(rows, answer.changed, answer.version, Origin::Copy);
+            let update = Update {
+                base: answer.is_partial.then_some(version),
+                changes: decode(&answer).ok()?,
+                version: answer.version,
+                changed: answer.changed,
+                origin: Origin::Copy,
+            };
+            let mut previous = self.reading.lock().await;
+            *previous = None;
+            self.install(update).then_some(())?;
         }
         Some(())
     }
@@ -159,7 +156,7 @@ impl Users {
 
     /// Begins on a node that was a spare when it stopped, in a cluster with or without users.
     pub(crate) fn resume_as_spare(&self, had_users: bool) {
-        self.known.send_replace(Arc::new(LoadedUsers {
+        self.known.send_replace(LoadedUsers {
             directory: (!had_users).then(Directory::default),
             changed: self.applied(),
             origin: if had_users {
@@ -168,15 +165,14 @@ impl Users {
                 Origin::Copy
             },
             ..LoadedUsers::default()
-        }));
+        });
     }
 
     fn forget(&self, origin: Origin) {
-        self.known.send_replace(Arc::new(LoadedUsers {
+        self.known.send_replace(LoadedUsers {
             origin,
             ..LoadedUsers::default()
-        }));
-        self.verifier.clear();
+        });
     }
 
     /// The last entry of this node's own log that has changed the users.

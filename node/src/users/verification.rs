@@ -2,19 +2,18 @@
 
 mod hashing;
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolite_users::password::{self, HashError};
 use ferrolite_users::{
-    CredentialCache, Credentials, Directory, Key, LoginThrottle, Principal, Throttled,
+    CredentialCache, Credentials, Directory, Key, LoginThrottle, Principal, Throttled, TokenError,
 };
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::ErrorCode;
 use parking_lot::Mutex;
 
 use self::hashing::Hashing;
 use super::authenticate::Refused;
-use super::{Caller, LoadedUsers, Users, now};
+use super::{Caller, Users, now};
 use crate::environment::machine::available_memory_bytes;
 use crate::error::Error;
 use crate::sessions::failure::Failure;
@@ -43,18 +42,15 @@ impl Verifier {
         })
     }
 
-    /// Forgets the verified credentials, because the users have changed.
+    /// Forgets the verified credentials, because the accepted audiences may have changed.
     pub(super) fn clear(&self) {
         self.credential_cache.lock().clear();
     }
 }
 
-/// Adds a stored public key to the directory. Returns false if it is invalid.
-pub(super) fn add_key(directory: &mut Directory, stored: &Value) -> bool {
-    let Value::Blob(bytes) = stored else {
-        return false;
-    };
-    Key::of(bytes).map(|key| directory.add_key(key)).is_some()
+/// Parses a stored public key.
+pub(super) fn key(stored: &[u8]) -> Option<Key> {
+    Key::of(stored)
 }
 
 /// Whether `text` is a password hash that can be verified.
@@ -72,56 +68,74 @@ pub(crate) fn check_new_hash(hash: &str) -> Result<(), Failure> {
 }
 
 impl Users {
-    /// Verifies credentials against `directory`, which belongs to `known`.
+    /// Verifies credentials against the loaded users.
     pub(super) async fn verify(
         &self,
         caller: &Caller,
         credentials: &Credentials,
-        known: &Arc<LoadedUsers>,
-        directory: &Directory,
     ) -> Result<Principal, Refused> {
         if let Some(person) = self.remembered(credentials) {
             return Ok(person);
         }
         match credentials {
             Credentials::Nobody => Ok(caller.person()),
-            Credentials::Token(token) => match directory.check_token(token, now()) {
-                Ok(person) => {
-                    self.remember(known, credentials, &person);
-                    Ok(person)
-                }
-                Err(error) => {
-                    self.wait(caller, "").await?;
-                    self.record_failure(caller, "");
-                    log::warn!(caller:%, reason:% = error; "rejected a token");
-                    Err(Refused::Wrong)
-                }
-            },
+            Credentials::Token(token) => {
+                // The audiences cannot change between the check and the entry in the cache.
+                let check = |directory: &Directory| {
+                    let checked = directory.check_token(token, now());
+                    // A random token is as quick to look up again.
+                    if let Ok(person @ Principal::Bearer(_)) = &checked {
+                        self.remember(credentials, person);
+                    }
+                    checked
+                };
+                let error = match self.with_directory(check)? {
+                    Ok(person) => return Ok(person),
+                    Err(error) => error,
+                };
+                self.wait(caller, "").await?;
+                self.record_failure(caller, "");
+                log::warn!(caller:%, reason:% = error; "rejected a token");
+                Err(match error {
+                    TokenError::Unscoped => Refused::Unscoped,
+                    _ => Refused::Wrong,
+                })
+            }
             Credentials::Password { name, password } => {
-                self.check(caller, credentials, known, directory, name, password)
-                    .await
+                self.check(caller, credentials, name, password).await
             }
         }
     }
 
-    /// The result of a recent successful verification of these credentials.
+    fn with_directory<T>(&self, read: impl FnOnce(&Directory) -> T) -> Result<T, Refused> {
+        self.known
+            .borrow()
+            .directory
+            .as_ref()
+            .map(read)
+            .ok_or(Refused::Unavailable)
+    }
+
+    /// The result of a recent successful verification of these credentials, unless they have been revoked since.
     fn remembered(&self, credentials: &Credentials) -> Option<Principal> {
         let cache = &self.verifier.credential_cache;
-        cache.lock().get(credentials, Instant::now()).cloned()
+        let person = cache.lock().get(credentials, Instant::now()).cloned()?;
+        self.with_directory(|it| it.is_current(&person, now()))
+            .ok()?
+            .then_some(person)
     }
 
     async fn check(
         &self,
         caller: &Caller,
         credentials: &Credentials,
-        known: &Arc<LoadedUsers>,
-        directory: &Directory,
         name: &str,
         password: &str,
     ) -> Result<Principal, Refused> {
+        let hash = self.with_directory(|it| it.password(name).map(str::to_owned))?;
         let mut has_waited = false;
         let permit = loop {
-            let permit = self.verifier.hashing.admit(directory.password(name)).await;
+            let permit = self.verifier.hashing.admit(hash.as_deref()).await;
             // An application may open all its connections at once. Only the first needs a hash computation.
             if let Some(person) = self.remembered(credentials) {
                 return Ok(person);
@@ -137,7 +151,6 @@ impl Users {
             tokio::time::sleep(wait).await;
             has_waited = true;
         };
-        let hash = directory.password(name).map(str::to_owned);
         let bytes = password::memory_bytes(hash.as_deref());
         let is_large = bytes > password::memory_bytes(None);
         if is_large && available_memory_bytes().is_some_and(|available| bytes > available / 4 * 3) {
@@ -156,7 +169,7 @@ impl Users {
                 throttle.lock().record_success(caller.address, name);
                 let name = name.to_owned();
                 let person = Principal::User { name, password };
-                self.remember(known, credentials, &person);
+                self.remember(credentials, &person);
                 Ok(person)
             }
             Ok((None, _permit)) => {
@@ -191,12 +204,8 @@ impl Users {
         Ok(())
     }
 
-    /// Caches a successful authentication, unless the users have changed meanwhile.
-    fn remember(&self, of: &Arc<LoadedUsers>, credentials: &Credentials, person: &Principal) {
-        // A reload replaces the users first and clears this cache afterwards.
-        let mut credential_cache = self.verifier.credential_cache.lock();
-        if Arc::ptr_eq(of, &self.known.borrow()) {
-            credential_cache.insert(credentials, person.clone(), Instant::now());
-        }
+    fn remember(&self, credentials: &Credentials, person: &Principal) {
+        let mut cache = self.verifier.credential_cache.lock();
+        cache.insert(credentials, person.clone(), Instant::now());
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ferrolite_pager::ScratchPath;
 use ferrolite_sql::{Database, Error, Session, Step};
-use ferrolite_users::schema::{DATABASE as USERS, LIMITS_DATABASE, READ};
+use ferrolite_users::schema::{COLUMNS, DATABASE as USERS, LIMITS_DATABASE};
 use ferrolite_wal::view::{NoPages, WalView};
 
 use super::{Import, refused};
@@ -83,8 +83,10 @@ fn has_row(session: &Session, sql: &str) -> Result<bool, Error> {
 
 /// A file must not open the cluster to everyone, nor leave it without an administrator.
 fn defect_of_users(file: &Session, present: Option<&Session>) -> Option<String> {
-    if let Err(error) = has_row(file, READ) {
-        return Some(error.to_string());
+    for (table, columns) in COLUMNS {
+        if let Err(error) = has_row(file, &format!("SELECT {} FROM {table}", columns.join(", "))) {
+            return Some(error.to_string());
+        }
     }
     let has = |session, sql| has_row(session, sql).unwrap_or(false);
     let is_lost = |(_, sql): &(&str, &'static str)| {

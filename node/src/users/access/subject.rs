@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use ferrolite_users::schema::DATABASE;
 use ferrolite_users::{Credentials, Level, Principal, Rights};
+use tokio::sync::watch;
 
 use crate::sessions::client_session::attachments::ReadRights;
 use crate::sys::clock::unix_time;
@@ -54,9 +55,13 @@ impl Subject {
 
     /// The [rights](Self::rights) on a database, and whether they are provisional because the users are not loaded.
     pub(crate) async fn provisional_rights(&self, database: &str) -> (Rights, bool) {
-        let known = self.users.known().await;
-        let rights = self.users.rights_in(&known, &self.person, database);
-        (rights, known.directory.is_none())
+        let read = |known: &LoadedUsers| {
+            (
+                self.users.rights_in(known, &self.person, database),
+                known.directory.is_none(),
+            )
+        };
+        self.users.with_known(read).await
     }
 
     /// If this is a node, the client for which it forwards a request: `user`, or an anonymous one.
@@ -74,17 +79,18 @@ impl Subject {
 
     /// The rights on a database, with every change that the node has applied.
     pub(crate) async fn rights(&self, database: &str) -> Rights {
-        let known = self.users.known().await;
-        self.users.rights_in(&known, &self.person, database)
+        self.provisional_rights(database).await.0
     }
 
     /// The user name under which changes are recorded.
     pub(crate) async fn name(&self) -> Option<Arc<str>> {
-        name_in(&*self.users.known().await, &self.person)
+        self.users
+            .with_known(|known| name_in(known, &self.person))
+            .await
     }
 
-    fn loaded(&self) -> Arc<LoadedUsers> {
-        Arc::clone(&self.users.known.borrow())
+    fn loaded(&self) -> watch::Ref<'_, LoadedUsers> {
+        self.users.known.borrow()
     }
 
     /// The rights according to the users as last loaded.

@@ -3,13 +3,11 @@
 //! The node still loads the users and enforces their permissions. In a cluster that has users it refuses every login, so
 //! a client has only the rights that its connection gives it on any other node.
 
-use std::sync::Arc;
-
-use ferrolite_users::{Credentials, Directory, Principal};
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_users::{Credentials, Key, Principal};
+use ferrolite_wire::ErrorCode;
 
 use super::authenticate::Refused;
-use super::{Caller, LoadedUsers, Users};
+use super::{Caller, Users};
 use crate::error::Error;
 use crate::sessions::failure::Failure;
 
@@ -28,9 +26,8 @@ impl Verifier {
 }
 
 /// A key cannot be parsed, but its presence enables authentication.
-pub(super) fn add_key(directory: &mut Directory, _: &Value) -> bool {
-    directory.note_damage();
-    true
+pub(super) fn key(_: &[u8]) -> Option<Key> {
+    None
 }
 
 pub(super) fn is_hash(_: &str) -> bool {
@@ -46,13 +43,7 @@ pub(crate) fn check_new_hash(_: &str) -> Result<(), Failure> {
 }
 
 impl Users {
-    pub(super) async fn verify(
-        &self,
-        _: &Caller,
-        _: &Credentials,
-        _: &Arc<LoadedUsers>,
-        _: &Directory,
-    ) -> Result<Principal, Refused> {
+    pub(super) async fn verify(&self, _: &Caller, _: &Credentials) -> Result<Principal, Refused> {
         Err(Refused::Unsupported)
     }
 }

@@ -2,6 +2,7 @@
 
 mod attach;
 mod forwarding;
+mod reloads;
 mod reserved;
 mod revocation;
 mod spares;

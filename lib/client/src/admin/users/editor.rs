@@ -50,7 +50,7 @@ impl Editor {
         // A public key enables authentication even if there are no users.
         let authenticates =
             self.has_users().await? || self.finds_row("SELECT 1 FROM public_key", ()).await?;
-        let administrators = "SELECT 1 FROM user JOIN allowed ON allowed.user = user.name \
+        let administrators = "SELECT 1 FROM allowed CROSS JOIN user ON user.name = allowed.user \
              WHERE allowed.database = '*' AND allowed.level = 'admin'";
         if authenticates && !self.finds_row(administrators, ()).await? {
             return Err(UserError::NoAdministrator.into());

@@ -327,9 +327,25 @@ impl Users {
     /// # Errors
     /// See [`Users`].
     pub async fn public_permissions(&self) -> Result<BTreeMap<String, Level>> {
-        let sql = "SELECT database, level FROM allowed WHERE user = '*'";
-        let grants = self.read(sql).await?.into_iter();
-        Ok(grants.filter_map(permission).collect())
+        self.permissions(EVERY).await
+    }
+
+    /// Returns the permissions that were granted to one user, or to [all clients](EVERY), by database.
+    ///
+    /// # Errors
+    /// Returns [`UserError::NotFound`].
+    pub async fn permissions(&self, name: &str) -> Result<BTreeMap<String, Level>> {
+        // The first row shows that the user exists.
+        let sql = "SELECT name, 'none' FROM user WHERE name = ?1 UNION ALL \
+            SELECT database, level FROM allowed WHERE user = ?1 AND (?1 = '*' OR EXISTS (SELECT 1 FROM user WHERE name = ?1))";
+        let grants: Vec<(String, String)> = match self.client.query(sql, (name,)).await {
+            Err(Error::Server { message, .. }) if message.contains("no such table") => Vec::new(),
+            grants => grants?,
+        };
+        if grants.is_empty() && name != EVERY {
+            return Err(UserError::NotFound(name.to_owned()).into());
+        }
+        Ok(grants.into_iter().filter_map(permission).collect())
     }
 
     /// Lists the names of the [public keys](Self::add_key), sorted.
