@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand, ValueEnum};
+use ferrolite_client::users::is_internal;
 use ferrolite_client::{Builder, Client, DatabaseInfo, Leader, NodeInfo, Role};
 use serde_json::{Value as Json, json};
 use tokio::time::timeout;
@@ -349,7 +350,35 @@ pub(crate) async fn connect_with(builder: Builder) -> Result<Client> {
 /// # Errors
 /// Fails if the leader is unreachable or does not support the request.
 pub async fn databases(client: &Client) -> Result<Vec<DatabaseInfo>> {
-    match timeout(EXTENSION_TIMEOUT, client.databases()).await {
+    listed(client.databases()).await
+}
+
+/// Looks up one database, in time that does not depend on the others. Like [`databases`], it detects dqlite.
+///
+/// # Errors
+/// Fails if the leader is unreachable or does not support the request.
+pub async fn database(client: &Client, name: &str) -> Result<Option<DatabaseInfo>> {
+    let found = async {
+        // Summaries omit the system databases. Their request fails on an invalid name, and on a node of 0.3.0.
+        match client.database_summaries(name).await {
+            Ok(found) if !is_internal(name) => {
+                let found = found.into_iter().map(|it| DatabaseInfo {
+                    name: it.name,
+                    size_bytes: it.size_bytes,
+                });
+                Ok(found.collect())
+            }
+            Err(error) if error.server_code().is_none() => Err(error),
+            _ => client.databases().await,
+        }
+    };
+    Ok(listed(found).await?.into_iter().find(|it| it.name == name))
+}
+
+async fn listed(
+    request: impl Future<Output = ferrolite_client::Result<Vec<DatabaseInfo>>>,
+) -> Result<Vec<DatabaseInfo>> {
+    match timeout(EXTENSION_TIMEOUT, request).await {
         Ok(listed) => listed.map_err(Error::client("cannot list the databases")),
         Err(_) => Err(Error::advised(
             "the leader did not respond to the request to list databases",

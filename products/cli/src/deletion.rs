@@ -65,10 +65,10 @@ pub async fn run(args: DropArgs) -> Result<()> {
 /// # Errors
 /// Fails if it does not exist. The advice lists the existing databases.
 pub async fn find(client: &Client, name: &str) -> Result<DatabaseInfo> {
-    let mut listed = cluster::databases(client).await?;
-    if let Some(at) = listed.iter().position(|database| database.name == name) {
-        return Ok(listed.swap_remove(at));
+    if let Some(found) = cluster::database(client, name).await? {
+        return Ok(found);
     }
+    let listed = cluster::databases(client).await?;
     let names: Vec<String> = listed.into_iter().map(|database| database.name).collect();
     Err(Error::advised(
         format!("the cluster has no database {name}"),

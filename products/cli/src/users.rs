@@ -128,7 +128,7 @@ pub enum UserCommand {
     },
     /// Trust JSON Web Tokens (JWTs, as used by libSQL) that a public key verifies
     Key {
-        /// Label of the key
+        /// Name of the key; tokens that name no database have the permissions of the user with this name
         name: String,
         /// Public key file, in PEM or URL-safe base64
         #[arg(required_unless_present = "remove")]
@@ -201,7 +201,7 @@ pub async fn run(args: UserArgs) -> Result<()> {
 async fn connect(servers: &crate::Servers) -> Result<Client> {
     let client = cluster::connect(servers).await?;
     // A dqlite cluster may never respond to this request, which the client would wait for much longer.
-    cluster::databases(&client).await?;
+    cluster::database(&client, client.database()).await?;
     Ok(client)
 }
 

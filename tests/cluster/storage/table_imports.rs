@@ -54,8 +54,9 @@ async fn a_table_above_the_transaction_limit_is_imported_atomically() {
     shell(".import --no-atomic t.csv t").await.unwrap();
     assert_eq!(shell(state).await.unwrap(), "t\nu\nv\n801\n");
 
-    shell(".import t.csv t").await.unwrap();
-    assert_eq!(shell(state).await.unwrap(), "t\nu\nv\n1201\n");
+    let error = shell(".import t.csv t").await.unwrap_err();
+    assert!(error.contains("--no-atomic"), "{error}");
+    assert_eq!(shell(state).await.unwrap(), "t\nu\nv\n801\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

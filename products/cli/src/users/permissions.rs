@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use ferrolite_client::Client;
-use ferrolite_client::users::{EVERY, Level, UserError, prefix};
+use ferrolite_client::users::{EVERY, Level, prefix};
 
 use super::LevelName;
 use super::edit::{Summary, failed};
@@ -63,14 +63,10 @@ impl<'a> Grants<'a> {
     /// Must precede the change, because administrators can revoke their own access to the users.
     async fn read(client: &Client, user: &'a str) -> Result<Self> {
         let users = client.users();
-        let mut public = users.public_permissions().await.map_err(failed)?;
-        let own = if user == EVERY {
-            std::mem::take(&mut public)
-        } else {
-            let listed = users.list().await.map_err(failed)?;
-            let found = listed.into_iter().find(|it| it.name == user);
-            let unknown = || failed(UserError::NotFound(user.to_owned()).into());
-            found.ok_or_else(unknown)?.permissions
+        let own = users.permissions(user).await.map_err(failed)?;
+        let public = match user {
+            EVERY => BTreeMap::new(),
+            _ => users.public_permissions().await.map_err(failed)?,
         };
         Ok(Self { user, own, public })
     }
@@ -153,14 +149,23 @@ pub(super) async fn revoke(client: &Client, args: &RevokeArgs) -> Result<Summary
 
 /// Returns a note for each database that does not exist. That is no error, because a grant may precede the first write.
 pub(super) async fn missing_databases(client: &Client, names: &[String]) -> Result<Vec<String>> {
+    let mut unknown = Vec::new();
+    for name in names.iter().filter(|it| *it != EVERY) {
+        if prefix(name).is_some() || cluster::database(client, name).await?.is_none() {
+            unknown.push(name);
+        }
+    }
+    if unknown.is_empty() {
+        return Ok(Vec::new());
+    }
     let known: Vec<String> = cluster::databases(client)
         .await?
         .into_iter()
         .map(|it| it.name)
         .collect();
-    let missing = names
-        .iter()
-        .filter(|name| *name != EVERY && !known.iter().any(|it| covers(name, it)));
+    let missing = unknown
+        .into_iter()
+        .filter(|name| !known.iter().any(|it| covers(name, it)));
     let note = |name: &String| {
         if prefix(name).is_some() {
             return format!("note: no database matches {name} yet");

@@ -77,16 +77,14 @@ pub async fn import_table(
     let import = Import {
         options: &options,
         prefix: "",
-        may_split: false,
     };
     let connect = || Connection::connect(target.clone(), |note| print_note("", note));
     // Opening a database creates it, so a new one is opened only after the file has been validated.
-    let listed = cluster::databases(&cluster::connect(servers).await?).await;
-    let existing =
-        match listed.is_ok_and(|listed| listed.iter().all(|other| other.name != database)) {
-            true => Vec::new(),
-            false => import.existing_columns(&mut connect().await?).await?,
-        };
+    let listed = cluster::database(&cluster::connect(servers).await?, database).await;
+    let existing = match listed.is_ok_and(|listed| listed.is_none()) {
+        true => Vec::new(),
+        false => import.existing_columns(&mut connect().await?).await?,
+    };
     if mode == TableMode::Append && existing.is_empty() {
         return Err(spelling::missing(database, "table", &options.table, &[]));
     }

@@ -77,7 +77,6 @@ pub async fn import(connection: &mut Connection, options: &ImportOptions) -> Res
     let import = Import {
         options,
         prefix: "-- ",
-        may_split: true,
     };
     let existing = import.existing_columns(connection).await?;
     let prepared = import.prepare(input, existing).await?;
@@ -101,8 +100,6 @@ struct Import<'a> {
     options: &'a ImportOptions,
     /// The prefix of notes.
     prefix: &'static str,
-    /// Whether rows that cannot be appended atomically are committed in batches. Scripts that use `.import` rely on this.
-    may_split: bool,
 }
 
 impl Import<'_> {
@@ -144,20 +141,10 @@ impl Import<'_> {
                 rows: 0,
             },
             in_doubt: AtomicBool::new(false),
-            no_atomic: self.options.no_atomic,
             is_over: false,
         };
         staging::drop_leftovers(connection, &self.options.table).await;
-        let mut result = running.load(connection, prepared).await;
-        let may_split = self.may_split && !running.no_atomic && prepared.plan.create.is_none();
-        if may_split && result.as_ref().is_err_and(Failure::is_too_large) {
-            running.progress.bar.note(&format!(
-                "{}warning: the rows exceed one transaction and are committed in batches, as with --no-atomic",
-                self.prefix
-            ));
-            (running.no_atomic, running.progress.rows) = (true, 0);
-            result = running.load(connection, prepared).await;
-        }
+        let result = running.load(connection, prepared).await;
         running.is_over = true;
         result.map_err(|failure| explain(failure, &prepared.source.name, &running.outcome()))
     }
@@ -169,8 +156,6 @@ struct Running<'a> {
     progress: ImportProgress,
     /// Whether the outcome of a commit to the target table is unknown.
     in_doubt: AtomicBool,
-    /// Whether rows are committed in batches.
-    no_atomic: bool,
     is_over: bool,
 }
 
@@ -182,7 +167,7 @@ impl Running<'_> {
         prepared: &Arc<Prepared>,
     ) -> Result<(), Failure> {
         let table = self.import.options.table.as_str();
-        let (replace, no_atomic) = (self.import.options.replace, self.no_atomic);
+        let (replace, no_atomic) = (self.import.options.replace, self.import.options.no_atomic);
         let create = prepared.plan.create.as_deref();
         let drop = replace.then(|| staging::drop_table(table));
         let direct = || Job {
@@ -228,7 +213,7 @@ impl Running<'_> {
             _ if self.in_doubt.load(Ordering::Relaxed) => {
                 format!("the outcome of the last commit is unknown: count the rows of {table}")
             }
-            rows @ 1.. if self.no_atomic => {
+            rows @ 1.. if self.import.options.no_atomic => {
                 format!(
                     "{table} already contains the first {}",
                     counted(rows, "row")

@@ -1,5 +1,6 @@
 //! Import of an SQLite file, page by page.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::time::Instant;
 
@@ -31,12 +32,14 @@ pub async fn refuse_existing<'n>(
     replaces: bool,
     databases: impl IntoIterator<Item = &'n str>,
 ) -> Result<()> {
-    let listed = cluster::databases(client).await?;
-    let has_tables = listed
-        .iter()
-        .filter(|database| database.size_bytes > EMPTY_BYTES);
-    let exists = |name: &&str| has_tables.clone().any(|database| database.name == *name);
-    match databases.into_iter().find(exists) {
+    let names = Vec::from_iter(databases);
+    let listed = match names[..] {
+        [name] => Vec::from_iter(cluster::database(client, name).await?),
+        _ => cluster::databases(client).await?,
+    };
+    let has_tables = listed.iter().filter(|it| it.size_bytes > EMPTY_BYTES);
+    let existing: HashSet<&str> = has_tables.map(|it| it.name.as_str()).collect();
+    match names.into_iter().find(|it| existing.contains(it)) {
         Some(name) if !replaces => Err(already_exists(name, "")),
         _ => Ok(()),
     }
