@@ -3,18 +3,31 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ferrolite_backup::{Codec, EncodedObject, Entry, Link, LogRange, MAX_ENTRIES, Origin, Time};
-use ferrolite_consensus::{EntryKind, Index, Term};
+use ferrolite_consensus::{Configuration, EntryKind, Index, Term};
 use ferrolite_wal::Record;
 use ferrolite_wal::frames::PartHeader;
 use tokio::time::Instant;
 
 use super::upload_record::{UploadRecord, Uploaded};
+use crate::settings::ledger::Ledger;
 use crate::storage::pages::TransactionIds;
 use crate::storage::store::Store;
 
 /// A log object is uploaded immediately when it reaches this size. Only a single large entry can exceed it.
 pub(super) const PIECE_BYTES: u64 = 2 << 20;
+
+/// Reduces a configuration to the cluster's settings, because its other records have private keys. Every release must upload the same
+/// bytes for an entry, so one of the first cluster version, which has no records, stays as it is.
+fn without_keys(payload: Bytes) -> Bytes {
+    match Configuration::decode(&payload).ok() {
+        Some(it) if it.cluster_version() == Configuration::FIRST_CLUSTER_VERSION => payload,
+        members => serde_json::json!(Ledger::new(members.as_ref()).values())
+            .to_string()
+            .into(),
+    }
+}
 
 /// A point in time on both the wall clock and the monotonic clock.
 #[derive(Debug, Clone, Copy)]
@@ -162,9 +175,8 @@ impl Request {
                 } else {
                     noted.max(previous)
                 },
-                // A restore needs no configuration, and its records have private keys.
                 payload: if record.kind == EntryKind::Config.to_byte() {
-                    Default::default()
+                    without_keys(record.payload)
                 } else {
                     record.payload
                 },

@@ -14,6 +14,7 @@ use super::shipper::{LeaderState, Shipper};
 use crate::error::Error;
 use crate::replica::event::Event;
 use crate::replica::handle::Handle;
+use crate::settings::ledger::Ledger;
 use crate::storage::snapshot::{CopiedChunk, CopyChunk};
 
 /// A snapshot is due when the log since the previous one reaches both the configured size and a quarter of the
@@ -138,7 +139,7 @@ impl Shipper {
             handle: &self.handle,
             id: None,
         };
-        let (mut offset, mut number) = (0, 0);
+        let (mut offset, mut number, mut ledger) = (0, 0, None);
         let (snapshot, last) = loop {
             let copied = match reading.read(base, offset).await {
                 Ok(copied) => copied?,
@@ -154,6 +155,11 @@ impl Shipper {
                 return None;
             }
             leading.chain().uploading = Some(snapshot);
+            // Read once the index is fixed, so that the log after it has every later change.
+            ledger.get_or_insert_with(|| {
+                self.handle
+                    .with_status(|it| Ledger::new(it.configuration.as_ref()))
+            });
             if copied.chunk.done {
                 break (snapshot, copied);
             }
@@ -177,7 +183,7 @@ impl Shipper {
             term: last.term,
             bytes: offset,
             databases,
-            more: super::summary::encode(store.page_size, link),
+            more: super::summary::encode(store.page_size, link, &ledger?.values()),
         };
         self.put_part(leading, leading.codec.end(&end, &summary))
             .await?;

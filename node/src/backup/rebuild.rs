@@ -15,7 +15,8 @@ use ferrolite_wal::frames::PartHeader;
 
 use crate::environment::Environment;
 use crate::error::Error;
-use crate::options::Options;
+use crate::options::{Options, Values};
+use crate::settings::table;
 use crate::storage;
 use crate::storage::proof::chain::Link;
 use crate::storage::snapshot::{ChunkWritten, Snapshots, Write, last_chunk};
@@ -48,6 +49,7 @@ pub(crate) struct Rebuild {
     commits: BTreeMap<String, Moment>,
     /// The databases that the snapshots contained.
     known: BTreeSet<String>,
+    settings: Values,
 }
 
 impl Rebuild {
@@ -74,6 +76,7 @@ impl Rebuild {
             last: None,
             commits: BTreeMap::new(),
             known: BTreeSet::new(),
+            settings: Values::new(),
         })
     }
 
@@ -91,6 +94,7 @@ impl Rebuild {
         self.offset = 0;
         let names = summary.databases.iter().map(|(name, _)| name.clone());
         self.known.extend(names);
+        self.settings = super::summary::settings(summary)?;
         Ok(())
     }
 
@@ -141,6 +145,9 @@ impl Rebuild {
                 if part.last {
                     self.commits.insert(part.database, moment);
                 }
+            } else if entry.kind == EntryKind::Config.to_byte() {
+                // A configuration of the first cluster version has no settings.
+                self.settings = serde_json::from_slice(&entry.payload).unwrap_or_default();
             }
             records.push(Record {
                 index: entry.index,
@@ -215,10 +222,13 @@ impl Rebuild {
         }
         databases.sort_by_key(|database| database.name != USERS);
         self.known.extend(self.commits.into_keys());
+        self.settings
+            .retain(|name, _| table::find(name).is_ok_and(table::Setting::is_restored));
         Ok(Rebuilt {
             store: self.store,
             known: self.known.into_iter().collect(),
             last: self.last,
+            settings: self.settings,
             databases,
         })
     }
@@ -247,6 +257,9 @@ pub struct Rebuilt {
     pub databases: Vec<Database>,
     /// The names of all databases that existed around that point in time.
     pub known: Vec<String>,
+    /// The cluster's settings that affect its clients, as names and values for
+    /// [`change_setting`](ferrolite_client::Client::change_setting).
+    pub settings: BTreeMap<String, String>,
 }
 
 impl Rebuilt {

@@ -50,6 +50,18 @@ impl Ledger {
         self.get(Records::CLUSTER, setting.name)
     }
 
+    /// All of the cluster's values, including those that this release does not know.
+    pub(crate) fn values(&self) -> Values {
+        let own = self
+            .records
+            .iter()
+            .filter(|(owner, ..)| *owner == Records::CLUSTER);
+        own.filter_map(|(_, name, value)| {
+            Some((name.strip_prefix(SETTING)?.to_owned(), value.to_owned()))
+        })
+        .collect()
+    }
+
     /// Whether the records have exactly these values of a member.
     pub(crate) fn has_report(&self, id: NodeId, values: &Values) -> bool {
         let mut next = self.clone();

@@ -11,6 +11,17 @@ pub(crate) const BACKUP_KEY: &str = "backup-key";
 pub(crate) const WEBHOOK: &str = "cdc-config";
 pub(crate) const FUNCTIONS: &str = "functions";
 
+/// The settings that suit a cluster's machines or its own backup, and that a restored cluster therefore does not get.
+const NOT_RESTORED: [&str; 7] = [
+    "voters",
+    "standbys",
+    "no-role-management",
+    LATENCY,
+    "read-lease",
+    "backup-delay-ms",
+    "keep",
+];
+
 const MIB: u128 = 1 << 20;
 const MILLISECOND: u128 = 1_000_000;
 
@@ -152,6 +163,11 @@ fn defaults() -> &'static Options {
 impl Setting {
     pub(crate) fn text(&self, options: &Options) -> String {
         (self.get)(options)
+    }
+
+    /// Whether a restored cluster gets the value of its backup.
+    pub(crate) fn is_restored(&self) -> bool {
+        self.kind.is_inherited() && !NOT_RESTORED.contains(&self.name)
     }
 
     pub(crate) fn default(&self) -> String {

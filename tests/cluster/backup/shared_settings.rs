@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 
 use serde_json::Value as Json;
 
-use super::{get, metric, run, sql, status};
+use super::{backed_up, get, metric, run, sql, status};
 use crate::harness::{Cluster, eventually, exchange, text};
 
 /// The options of `serve` that may differ between nodes. Every other one must be a setting of the cluster, or concern TLS.
@@ -481,4 +481,78 @@ async fn keys_and_credentials() {
         .node(1)
         .start(&[&backup, &encrypted, "--backup-plaintext"])
         .await;
+}
+
+/// The first settings are in the snapshot, and the later changes in the log after it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_brings_the_settings_that_affect_clients() {
+    let bucket = tempfile::tempdir().unwrap();
+    let bucket = bucket.path().to_str().unwrap();
+    let mut old = Cluster::start(1).await;
+    sql(&old, "shop", "CREATE TABLE t(a)").await;
+    for setting in [
+        "no-implicit-create true",
+        "tenant-domain db.example",
+        "max-value-mib 7",
+        "standbys 1",
+    ] {
+        run(&old, &format!("settings set {setting}"))
+            .await
+            .succeeded();
+    }
+    restart(
+        &mut old,
+        1,
+        &["--backup", bucket, "--backup-delay-ms", "100"],
+    )
+    .await;
+    backed_up(&old).await;
+    let files = run(&old, &format!("restore {bucket} files"))
+        .await
+        .succeeded();
+    assert!(
+        files
+            .err
+            .contains("ferrolite settings set tenant-domain db.example"),
+        "{files:?}"
+    );
+    for change in [
+        "unset max-value-mib",
+        "set jwt-audience shop",
+        "set busy-timeout-ms 7000",
+    ] {
+        run(&old, &format!("settings {change}")).await.succeeded();
+    }
+    assert!(old.node(1).terminate().await.success());
+
+    let new = Cluster::with_options(1, &["--busy-timeout-ms", "9000"]).await;
+    run(
+        &new,
+        &format!("restore {bucket} --database shop --into copy"),
+    )
+    .await
+    .succeeded();
+    is_recorded(&new, "tenant-domain", None).await;
+    let restored = run(&new, &format!("restore {bucket} --into"))
+        .await
+        .succeeded();
+    assert!(
+        restored
+            .err
+            .contains("keeps its own value of busy-timeout-ms"),
+        "{restored:?}"
+    );
+    for (name, value) in [
+        ("no-implicit-create", Some("true")),
+        ("tenant-domain", Some("db.example")),
+        ("jwt-audience", Some("shop")),
+        ("busy-timeout-ms", Some("9000")),
+        ("max-value-mib", None),
+        ("standbys", None),
+    ] {
+        is_recorded(&new, name, value).await;
+    }
+    run(&new, "shell shpo -- CREATE TABLE t(a)")
+        .await
+        .failed_with("creates none implicitly");
 }

@@ -11,6 +11,7 @@ use ferrolite_cli::{
     Error, ImportArgs, Interrupts, ReportFormat, Result, Servers, bytes, refuse_leftovers,
 };
 use ferrolite_node::backup::{Archive, ClockStep, Database, Event, Rebuilt, RestoreOptions, Time};
+use ferrolite_node::recovery::quoted;
 use ferrolite_node::temporary::TemporaryDirectory;
 use ferrolite_pager::{Directory, FileNames};
 use ferrolite_wal::backend::paths;
@@ -36,7 +37,8 @@ Examples:
   ferrolite restore shop.sqlite --database shop --replace
 
 A restore into the cluster that writes the backup waits until the backup has every write up to the target, or fails and \
-changes nothing. Any other restore warns if --at is after the end of the backup.
+changes nothing. Any other restore warns if --at is after the end of the backup. A restore of all databases into another cluster \
+also restores the settings that affect clients, unless that cluster has its own values.
 
 Reading a backup does not require a running node. Object store credentials come from the provider's standard \
 sources: see docs/object-stores.md.")]
@@ -353,12 +355,22 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     let files = match to {
         Destination::File(file) => vec![file.to_owned()],
         Destination::Directory(directory) => targets(&wanted, directory, args.replace)?,
-        Destination::Cluster(name) => return cluster::import(&args, &rebuilt, wanted, name).await,
+        Destination::Cluster(name) => {
+            // The cluster that writes the backup still has its settings.
+            let has_settings = only.is_none() && caught_up.is_none();
+            return cluster::import(&args, &rebuilt, wanted, name, has_settings).await;
+        }
     };
     for (found, file) in wanted.into_iter().zip(files) {
         println!("{}", describe_restored(found, &rebuilt));
         rebuilt.take(&found.name, &file).map_err(failed)?;
         println!("{}: {}", file.display(), bytes(found.bytes));
+    }
+    for (name, value) in rebuilt.settings.iter().filter(|_| only.is_none()) {
+        eprintln!(
+            "-- the files lack a setting of the cluster: ferrolite settings set {name} {}",
+            quoted(value)
+        );
     }
     Ok(())
 }
