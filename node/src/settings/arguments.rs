@@ -1,4 +1,4 @@
-//! The file `settings`: the options with which this node last had TLS or a backup. They name files and locations, but hold no secret.
+//! The file `settings`: the options with which this node last had TLS, a backup or a webhook. They name files and locations, but hold no secret.
 //!
 //! `recover` prints them. The file also protects a node whose cluster has no records yet, such as one that is being upgraded.
 //! `node/FORMATS.md` describes the format.
@@ -9,16 +9,18 @@ use std::io;
 use bytes::{Buf, BufMut};
 use ferrolite_wal::backend::Backend;
 
+use super::table::{BACKUP, WEBHOOK};
 use crate::environment::record_file;
 
 const FILE: &str = "settings";
 const MAGIC: &[u8; 8] = b"FRLTSETS";
-const VERSION: u32 = 1;
+/// Adds the webhook. A file without one keeps version 1, which 0.3.0 can read.
+const VERSION: u32 = 2;
 const MAX_BYTES: u64 = 1 << 20;
 
 pub(crate) const TLS: &str = "tls";
 /// The names, by their code in the file.
-const NAMES: [&str; 2] = [TLS, super::table::BACKUP];
+const NAMES: [&str; 3] = [TLS, BACKUP, WEBHOOK];
 
 /// The options of `ferrolite serve`, by name. The lists of an embedded node are empty.
 pub(crate) type Arguments = BTreeMap<&'static str, Vec<String>>;
@@ -39,7 +41,11 @@ pub(crate) fn write(directory: &dyn Backend, arguments: &Arguments) -> io::Resul
 fn encode(all: &Arguments) -> Vec<u8> {
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
     let mut bytes = MAGIC.to_vec();
-    bytes.put_u32_le(VERSION);
+    bytes.put_u32_le(if all.contains_key(WEBHOOK) {
+        VERSION
+    } else {
+        1
+    });
     bytes.put_u64_le(0);
     for (code, arguments) in (0..)
         .zip(NAMES)
@@ -57,7 +63,7 @@ fn encode(all: &Arguments) -> Vec<u8> {
 
 fn decode(bytes: &[u8]) -> Option<Arguments> {
     let mut rest = record_file::unseal(bytes)?.strip_prefix(MAGIC)?;
-    if rest.try_get_u32_le().ok()? != VERSION {
+    if !(1..=VERSION).contains(&rest.try_get_u32_le().ok()?) {
         return None;
     }
     rest.try_get_u64_le().ok()?;
@@ -79,6 +85,17 @@ mod tests {
     use super::*;
 
     const GOLDEN: &[u8] = include_bytes!("../../tests/golden/settings-1");
+
+    #[test]
+    fn version_2_stays_readable() {
+        let arguments = Arguments::from([(
+            WEBHOOK,
+            ["--cdc-config", "/etc/cdc.json"].map(str::to_owned).into(),
+        )]);
+        let golden = include_bytes!("../../tests/golden/settings-2");
+        assert_eq!(encode(&arguments), golden);
+        assert_eq!(decode(golden), Some(arguments));
+    }
 
     #[test]
     fn version_1_stays_readable() {

@@ -50,11 +50,17 @@ async fn recover_prints_commands_that_keep_them() {
     let (root, tls) = (cluster.root().to_owned(), tls_options(&cluster).await);
     let bucket = root.join("Ann's bucket");
     std::fs::write(root.join("key"), "a secret passphrase").unwrap();
+    std::fs::write(
+        root.join("cdc.json"),
+        r#"{"endpoint": "stdout", "database": "app"}"#,
+    )
+    .unwrap();
     let backup = [
         format!("--backup={}", bucket.display()),
         format!("--backup-key={}/key", root.display()),
         "--backup-delay-ms=100".to_owned(),
         "--keep=30d".to_owned(),
+        format!("--cdc-config={}/cdc.json", root.display()),
         "--bootstrap".to_owned(),
     ];
     let options: Vec<&str> = tls.iter().chain(&backup).map(String::as_str).collect();
@@ -90,7 +96,10 @@ async fn recover_prints_commands_that_keep_them() {
     let commands: Vec<&str> = commands.collect();
     assert_eq!(commands.len(), 2, "{printed}");
     for (id, command) in (1..).zip(commands) {
-        assert!(command.contains("--keep 30d"), "{command}");
+        assert!(
+            command.contains("--keep 30d") && command.contains("/cdc.json"),
+            "{command}"
+        );
         let script = format!("printf '%s\\n' {command}");
         let words = text(
             &finished(Command::new("sh").args(["-c", &script]))

@@ -61,8 +61,13 @@ impl NodeBuilder {
     /// Sets the options of `ferrolite serve` that the data directory [records](crate::recovery::recorded_settings). They must hold no
     /// secret.
     #[doc(hidden)]
-    pub fn recorded_arguments(mut self, tls: Vec<String>, backup: Vec<String>) -> Self {
-        self.choices.arguments = [(TLS, tls), (BACKUP, backup)].into();
+    pub fn recorded_arguments(
+        mut self,
+        tls: Vec<String>,
+        backup: Vec<String>,
+        webhook: Vec<String>,
+    ) -> Self {
+        self.choices.arguments = [(TLS, tls), (BACKUP, backup), (WEBHOOK, webhook)].into();
         self
     }
 
@@ -147,6 +152,7 @@ impl NodeBuilder {
                 self.options.has_backup(),
                 is_recorded || is_changed(BACKUP),
             ),
+            (WEBHOOK, self.posts.is_some(), true),
         ] {
             let had = before.as_ref().and_then(|it| it.get(name));
             let refuse = |what: &str, confirmation: &str| {
@@ -182,7 +188,7 @@ impl NodeBuilder {
         if before.unwrap_or_default() != now
             && let Err(error) = arguments::write(store.directory(), &now)
         {
-            log::warn!(error:%; "cannot record the TLS and backup options in the data directory");
+            log::warn!(error:%; "cannot record the TLS, backup and webhook options in the data directory");
         }
         Ok(())
     }

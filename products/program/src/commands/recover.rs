@@ -30,7 +30,7 @@ Use this command after a permanent loss of quorum, or to make an independent clu
 Writes that only other nodes held are lost. The node must be stopped. If several nodes survive, recover the one with the most recent log (highest term, then highest \
 index), and empty the data directories of the others before they join.
 
-The printed commands include the TLS and backup options with which the node last ran.
+The printed commands include the TLS, backup and webhook options with which the node last ran.
 
 With --accept-files, each database keeps its commits up to the first damage. The command lists what it drops before it asks for \
 confirmation, and moves the original files to DIR/damaged-1. It needs space for a copy of the databases.
@@ -300,7 +300,16 @@ impl Kept {
                  environment variables as before."
             );
         }
-        println!("Repeat any other options that the nodes had, such as --listen or --cdc-config.");
+        match find("cdc-config").map(|it| it.arguments.last()) {
+            Some(None) => println!(
+                "The node was embedded in an application, and had a webhook. Give it to every node."
+            ),
+            Some(Some(value)) if value == "URL" => println!(
+                "Replace URL with the webhook's, which is not recorded because it may be secret."
+            ),
+            _ => {}
+        }
+        println!("Repeat any other options that the nodes had, such as --listen.");
     }
 }
 

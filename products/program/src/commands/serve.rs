@@ -313,7 +313,7 @@ impl ServeArgs {
         Ok(with_login(self.record(builder)))
     }
 
-    /// Passes the TLS and backup options to the node, which records them for `recover` and for its next start.
+    /// Passes the TLS, backup and webhook options to the node, which records them for `recover` and for its next start.
     fn record(&self, mut builder: NodeBuilder) -> NodeBuilder {
         let names = &self.tls_node_names;
         let tls = Arguments::default()
@@ -338,7 +338,15 @@ impl ServeArgs {
         if self.no_backup {
             builder = builder.without_backup();
         }
-        builder.recorded_arguments(tls.0, backup.0)
+        let webhook = match self.cdc_config.as_deref() {
+            // Even its path may be a secret.
+            Some(url) if url.contains("://") => {
+                Arguments::default().value("--cdc-config", Some("URL"))
+            }
+            Some("stdout") => Arguments::default().value("--cdc-config", Some("stdout")),
+            file => Arguments::default().location("--cdc-config", file),
+        };
+        builder.recorded_arguments(tls.0, backup.0, webhook.0)
     }
 
     fn options(&self) -> Result<Options, Error> {
