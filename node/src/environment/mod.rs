@@ -236,10 +236,8 @@ struct SystemDisk {
 
 impl SystemDisk {
     fn open(directory: &Location) -> Result<Self, Error> {
-        Ok(Self {
-            root: DirBackend::open(directory)?,
-            _links: lock::LinkLocks::acquire(directory.path())?,
-        })
+        let (root, _links) = lock::lock(directory.into())?;
+        Ok(Self { _links, root })
     }
 }
 

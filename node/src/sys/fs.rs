@@ -18,3 +18,15 @@ pub(crate) fn owner(metadata: &std::fs::Metadata) -> u32 {
 pub(crate) fn owner(_: &std::fs::Metadata) -> u32 {
     0
 }
+
+/// Whether two paths lead to one directory, also through a bind mount.
+pub(crate) fn is_same_directory(one: &std::path::Path, other: &std::path::Path) -> bool {
+    #[cfg(unix)]
+    let identity = |path: &std::path::Path| {
+        use std::os::unix::fs::MetadataExt;
+        path.metadata().map(|it| (it.dev(), it.ino())).ok()
+    };
+    #[cfg(not(unix))]
+    let identity = |path: &std::path::Path| path.canonicalize().ok();
+    identity(one) == identity(other)
+}

@@ -220,23 +220,37 @@ async fn recover_makes_an_independent_cluster_from_a_copy() {
 
 #[cfg(unix)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_does_not_open_a_linked_directory_of_a_running_node() {
+async fn a_copy_does_not_open_the_linked_files_of_its_original() {
     use std::os::unix::fs::symlink;
 
     let (mut site, disk) = (original().await, tempfile::tempdir().unwrap());
-    for (id, name) in [(2, "log"), (3, "databases")] {
+    for (id, name, is_running) in [
+        (2, "log", true),
+        (3, "databases", true),
+        (1, "log", false),
+        (2, "hard-state", false),
+    ] {
         assert!(site.cluster.node(id).terminate().await.success());
         let mut copies = copy(&mut site, &[id]).await;
         let (mut node, mut copy) = (site.cluster.node(id), copies.node(id));
-        let target = disk.path().join(name);
-        Image::read(&node.directory.join(name)).write(&target);
+        let (target, lock) = (
+            disk.path().join(format!("{id}-{name}")),
+            copy.directory.join("LOCK"),
+        );
+        std::fs::rename(node.directory.join(name), &target).unwrap();
+        std::fs::rename(copy.directory.join(name), target.with_extension("unused")).unwrap();
         for directory in [&node.directory, &copy.directory] {
-            std::fs::remove_dir_all(directory.join(name)).unwrap();
             symlink(&target, directory.join(name)).unwrap();
         }
-        node.start(&[]).await;
+        std::fs::copy(node.directory.join("LOCK"), &lock).unwrap();
+        let mut refusal = "cp -aL".to_owned();
+        if is_running {
+            // The copy does not even have to name its original.
+            std::fs::remove_file(lock).unwrap();
+            refusal = format!("{name} is in use");
+            node.start(&[]).await;
+        }
 
-        let refusal = format!("{name} is in use");
         copy.spawn(&[]);
         let status = eventually("the copy stops", async || copy.exited()).await;
         let log = copy.log();
@@ -247,9 +261,13 @@ async fn a_copy_does_not_open_a_linked_directory_of_a_running_node() {
         let output = finished(&mut recover).await;
         let message = String::from_utf8_lossy(&output.stderr);
         assert!(
-            !output.status.success() && message.contains("in use"),
+            !output.status.success()
+                && message.contains(if is_running { "in use" } else { &refusal }),
             "{message}"
         );
+        if !is_running {
+            site.cluster.node(id).start(&[]).await;
+        }
         assert_intact(&mut site).await;
     }
 }

@@ -1,8 +1,8 @@
 //! A backend for a real directory, locked by one process at a time.
 
 use std::fs::{File, TryLockError};
-use std::io::{self, Read, Write};
-use std::path::Path;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::location::Held;
@@ -63,13 +63,25 @@ impl DirBackend {
             }
             Err(TryLockError::Error(e)) => return Err(failed("lock", e)),
         }
-        // The process ID only serves messages, and must not keep a command from a full disk.
-        let id = format!("{}\n", std::process::id());
-        drop(lock.set_len(0).and_then(|()| lock.write_all(id.as_bytes())));
+        // These are only hints, and must not keep a command from a full disk.
+        let path = location.path().canonicalize().unwrap_or_default();
+        let holder = format!("{}\n{}\n", std::process::id(), path.display());
+        drop(
+            lock.set_len(0)
+                .and_then(|()| lock.write_all(holder.as_bytes())),
+        );
         Ok(DirBackend {
             location,
             lock: Arc::new(LockedFile(lock)),
         })
+    }
+
+    /// Returns the path that a directory had when it was last opened. In a copy, that is the original's.
+    #[must_use]
+    pub fn last_path(directory: &Path) -> Option<PathBuf> {
+        let holder = std::fs::read_to_string(directory.join(LOCK_FILE)).ok()?;
+        let path = Path::new(holder.split_once('\n')?.1.strip_suffix('\n')?);
+        path.is_absolute().then(|| path.to_owned())
     }
 
     /// Opens the subdirectory `name` under the same lock, creating it if necessary.
@@ -101,9 +113,9 @@ impl DirBackend {
 
 /// Reads the process ID that the lock's holder wrote to the lock file. Used only in error messages.
 pub(super) fn holder_pid(lock: &mut File) -> Option<u32> {
-    let mut text = String::new();
-    let read = Read::by_ref(lock).take(32).read_to_string(&mut text);
-    read.ok().and_then(|_| text.trim().parse().ok())
+    let mut line = String::new();
+    BufReader::new(lock.take(32)).read_line(&mut line).ok()?;
+    line.trim().parse().ok()
 }
 
 /// Returns the location of `name` in `directory`. Fails unless `name` is a single path component.

@@ -26,7 +26,7 @@ fn exposed(cluster: &mut Cluster, id: u64) -> BTreeSet<String> {
     );
     let mut all = [files_below(&directory), files_below(&temporary)].concat();
     let pid = std::fs::read_to_string(directory.join("LOCK")).unwrap();
-    let descriptors = std::fs::read_dir(format!("/proc/{}/fd", pid.trim()));
+    let descriptors = std::fs::read_dir(format!("/proc/{}/fd", pid.lines().next().unwrap()));
     for descriptor in descriptors.into_iter().flatten().flatten() {
         let path = std::fs::read_link(descriptor.path()).unwrap_or_default();
         if path.to_string_lossy().ends_with("(deleted)") {
