@@ -87,9 +87,9 @@ pub fn blob(value: &[u8]) -> String {
 pub fn push_hex(text: &mut String, bytes: &[u8]) {
     for byte in bytes {
         for nibble in [byte >> 4, byte & 15] {
-            text.push(
-                char::from_digit(u32::from(nibble), 16).map_or('0', |c| c.to_ascii_uppercase()),
-            );
+            text.push(char::from(
+                nibble + if nibble < 10 { b'0' } else { b'A' - 10 },
+            ));
         }
     }
 }
@@ -170,8 +170,58 @@ fn eighteen_digits(rust: &str) -> Option<(u64, i32)> {
     Some((number, exponent.parse().ok()?))
 }
 
+/// Appends an integer, several times faster than `write!`.
+pub fn push_integer(text: &mut String, value: i64) {
+    if value < 0 {
+        text.push('-');
+    }
+    push_digits(text, value.unsigned_abs(), 1);
+}
+
+/// Appends a number with zeros before it, so that it has at least `width` digits.
+fn push_digits(text: &mut String, mut number: u64, width: usize) {
+    let (mut digits, mut count) = ([b'0'; 20], 0);
+    for digit in &mut digits {
+        (*digit, number, count) = (b'0' + (number % 10) as u8, number / 10, count + 1);
+        if number == 0 {
+            break;
+        }
+    }
+    let used = digits.get(..count.max(width)).unwrap_or_default();
+    text.extend(used.iter().rev().map(|digit| char::from(digit & 0x7f)));
+}
+
+/// Appends a double as [`format_real`] does, if it has at most nine digits before the point and six after it. Most stored
+/// numbers do, and need no search for their shortest representation. Returns whether it has appended the number.
+pub fn push_short_real(text: &mut String, value: f64) -> bool {
+    let (magnitude, millionths) = (value.abs(), (value.abs() * 1e6).round());
+    if !(1e-4..1e9).contains(&magnitude) || millionths / 1e6 != magnitude {
+        return false;
+    }
+    #[allow(
+        clippy::cast_possible_truncation,
+        reason = "it is a whole number of 15 digits"
+    )]
+    let millionths = (millionths as i64).unsigned_abs();
+    let (mut fraction, mut places) = (millionths % 1_000_000, 6);
+    while places > 1 && fraction.is_multiple_of(10) {
+        (fraction, places) = (fraction / 10, places - 1);
+    }
+    if value < 0.0 {
+        text.push('-');
+    }
+    push_digits(text, millionths / 1_000_000, 1);
+    text.push('.');
+    push_digits(text, fraction, places);
+    true
+}
+
 /// Formats a double for display: the shortest representation, in SQLite's style (`1.0`, `0.0001`, `1.0e+16`, `Inf`).
 pub fn format_real(value: f64) -> String {
+    let mut short = String::with_capacity(24);
+    if push_short_real(&mut short, value) {
+        return short;
+    }
     if value.is_nan() {
         return "NaN".to_owned();
     }

@@ -1,5 +1,6 @@
 //! Closures as scalar functions of the engine.
 
+use std::cell::Cell;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
@@ -54,7 +55,6 @@ pub fn call_like(
     call
 }
 
-#[derive(Clone)]
 struct Closure(Arc<Run>);
 
 impl fmt::Debug for Closure {
@@ -63,17 +63,28 @@ impl fmt::Debug for Closure {
     }
 }
 
-impl ScalarFunction for Closure {
-    type Call = Self;
+thread_local! {
+    /// The closure of the [`Call`] that the engine has just created.
+    static CALLED: Cell<Option<Arc<Run>>> = const { Cell::new(None) };
+}
 
-    fn create_call(&self) -> Result<Self> {
-        Ok(self.clone())
+/// The engine boxes each call, and steps it at once. A call without a size needs no allocation.
+struct Call;
+
+impl ScalarFunction for Closure {
+    type Call = Call;
+
+    fn create_call(&self) -> Result<Call> {
+        CALLED.set(Some(Arc::clone(&self.0)));
+        Ok(Call)
     }
 }
 
-impl ScalarCall for Closure {
+impl ScalarCall for Call {
     fn step(&mut self, connection: &Arc<Connection>, arguments: &[Register]) -> IOResultOr<Value> {
-        Ok(IOResult::Done((self.0)(connection, arguments)?))
+        let lost = || LimboError::InternalError("a call has lost its function".to_owned());
+        let run = CALLED.take().ok_or_else(lost)?;
+        Ok(IOResult::Done(run(connection, arguments)?))
     }
 }
 

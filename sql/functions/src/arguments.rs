@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 
 use ferrolite_sql_runtime::budget::{admit_memory, check_interrupt, max_value_bytes};
-use limbo_core::{LimboError, Register, Value};
+use ferrolite_sql_text::literal;
+use limbo_core::{LimboError, Numeric, Register, Value};
 
 pub(crate) use ferrolite_sql_runtime::value::bytes;
 
@@ -67,6 +68,16 @@ pub(crate) fn text_size(value: &Value) -> usize {
     }
 }
 
+/// Appends a value that is converted to a string. NULL adds nothing.
+pub(crate) fn push_text(text: &mut String, value: &Value) {
+    match value {
+        Value::Text(string) => text.push_str(string.as_str()),
+        Value::Numeric(Numeric::Integer(integer)) => literal::push_integer(text, *integer),
+        Value::Numeric(Numeric::Float(real)) if literal::push_short_real(text, (*real).into()) => {}
+        _ => text.push_str(&value.cast_text_ref().unwrap_or_default()),
+    }
+}
+
 /// The bytes of a string or blob, or of a number as text. `None` for NULL.
 pub(crate) fn content(value: &Value) -> Option<Cow<'_, [u8]>> {
     match value {
@@ -123,4 +134,23 @@ pub(crate) fn account(size: usize) -> Result {
     const STEP_BYTES: usize = 16 << 10;
 
     (0..=size / STEP_BYTES).try_for_each(|_| check_interrupt())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_become_the_text_that_the_engine_writes() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let integers = (0..20_000).map(|_| random.i64(..) >> random.u32(..64));
+        for (integer, places) in integers.chain([i64::MIN]).zip((0..9).cycle()) {
+            let real = integer as f64 / 10f64.powi(places);
+            for value in [Value::from_i64(integer), Value::from_f64(real)] {
+                let mut text = String::new();
+                push_text(&mut text, &value);
+                assert_eq!(Some(text.into()), value.cast_text_ref());
+            }
+        }
+    }
 }

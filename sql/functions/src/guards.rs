@@ -230,6 +230,7 @@ fn patch(program: &mut PreparedProgram, connection: &Arc<Connection>) -> Result 
     json::hidden_columns::edit(program)?;
     let lookups = numbered(program).filter_map(|(at, it)| Some((at, json::lookup::Call::of(it)?)));
     let lookups: Vec<_> = lookups.collect();
+    json::group::edit(program)?;
     json::reals::edit(program, connection)?;
     let scratch = programs::allocate(program, 1);
     let writes_schema = declared_text::writes_schema(program);

@@ -218,7 +218,7 @@ fn has_replacement(value: &Value) -> bool {
     memchr::memchr_iter(0xef, bytes).any(|at| bytes.get(at + 1..at + 3) == Some(&[0xbf, 0xbd]))
 }
 
-fn check_documents(arguments: Arguments<'_>) -> Result {
+pub(crate) fn check_documents(arguments: Arguments<'_>) -> Result {
     refuse_blob(
         arguments
             .iter()

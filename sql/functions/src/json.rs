@@ -6,6 +6,7 @@
 mod binary;
 pub mod each;
 mod edit;
+pub(crate) mod group;
 pub(crate) mod hidden_columns;
 pub(crate) mod lookup;
 mod path;
@@ -125,7 +126,7 @@ pub(crate) fn admit_rendered(arguments: Arguments<'_>) -> Result {
     }
 }
 
-/// Admits the end of `json_group_array()` and `json_group_object()`, which accumulate JSONB.
+/// Admits the end of the engine's `json_group_array()` and `json_group_object()`, which accumulate JSONB.
 pub(crate) fn admit_accumulated(arguments: Arguments<'_>) -> Result {
     let document = arguments.accumulator().first().map(bytes);
     admit_value(binary::text_size(document.unwrap_or_default()))

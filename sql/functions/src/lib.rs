@@ -225,7 +225,8 @@ pub fn execute(
     name: &str,
     arguments: &[Value],
 ) -> Result<Value, LimboError> {
-    checked(match table::find(name) {
+    let is_added = name.starts_with("ferrolite_");
+    checked(match (!is_added).then(|| table::find(name)).flatten() {
         Some((_, Guard::Replaced(run, ..))) => run(connection, Arguments::Values(arguments))?,
         _ => execute_own(connection, name, arguments)?,
     })

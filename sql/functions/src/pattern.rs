@@ -120,6 +120,45 @@ impl Pattern {
     }
 }
 
+/// LIKE without an escape character, for short operands in UTF-8. It allocates nothing and cannot be interrupted. A NUL ends an operand.
+pub(crate) fn is_like(mut pattern: &[u8], mut text: &[u8]) -> bool {
+    fn after_character(text: &[u8]) -> Option<&[u8]> {
+        let (first, rest) = text.split_first().filter(|it| *it.0 != 0)?;
+        rest.get((first.leading_ones() as usize).saturating_sub(1)..)
+    }
+    /// Skips the text with which a match of the pattern cannot begin.
+    fn candidate<'t>(pattern: &[u8], text: &'t [u8]) -> Option<&'t [u8]> {
+        let Some(first) = pattern.first().filter(|it| !matches!(it, b'%' | b'_')) else {
+            return Some(text);
+        };
+        let (lower, upper) = (first.to_ascii_lowercase(), first.to_ascii_uppercase());
+        text.get(memchr::memchr3(lower, upper, 0, text)?..)
+    }
+
+    // The pattern after the last `%`, and the text after what that covers.
+    let mut retry = None;
+    loop {
+        let next = match (pattern, text) {
+            ([b'%'] | [b'%', 0, ..], _) | ([] | [0, ..], [] | [0, ..]) => return true,
+            ([b'%', rest @ ..], _) => Some((rest, text)),
+            ([b'_', rest @ ..], _) if let Some(after) = after_character(text) => {
+                (pattern, text) = (rest, after);
+                continue;
+            }
+            ([wanted, rest @ ..], [found, after @ ..]) if wanted.eq_ignore_ascii_case(found) => {
+                (pattern, text) = (rest, after);
+                continue;
+            }
+            _ => retry.and_then(|(rest, covered)| Some((rest, after_character(covered)?))),
+        };
+        retry = next.and_then(|(rest, text)| Some((rest, candidate(rest, text)?)));
+        match retry {
+            Some(next) => (pattern, text) = next,
+            None => return false,
+        }
+    }
+}
+
 /// Reads a set after its `[`. Returns `None` if it is not closed.
 fn set(characters: &mut std::str::Chars<'_>) -> Option<Piece> {
     let mut ranges = Vec::new();
@@ -199,6 +238,12 @@ mod tests {
                     "{text} LIKE {pattern} ESCAPE {escape:?}"
                 );
             }
+            let (pattern, text) = (draw("aAäö漢%%%__\0", 6), draw("aaAäö漢_\0", 6));
+            assert_eq!(
+                is_like(pattern.as_bytes(), text.as_bytes()),
+                Value::exec_like(&pattern, &text, None).unwrap(),
+                "{text:?} LIKE {pattern:?}"
+            );
             let (pattern, text) = (draw("acä**?[[]]^-", 7), draw("abcä]-^", 3));
             assert_eq!(
                 Pattern::glob(&pattern).matches(&text).unwrap(),

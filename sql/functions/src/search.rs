@@ -11,7 +11,7 @@ use limbo_core::{Connection, LimboError, Value};
 
 use super::arguments::{Arguments, Result, account, before_nul, bytes, content};
 use super::invalid_text::{characters, is_binary, text_or_blob};
-use super::pattern::{Case, MAX_PATTERN_BYTES, Pattern};
+use super::pattern::{self, Case, MAX_PATTERN_BYTES, Pattern};
 use super::refuse;
 
 /// The most comparisons that are made without a check for an interrupt.
@@ -40,6 +40,8 @@ pub(crate) fn like(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     };
     let matches = if is_long(arguments) && pattern.len() <= MAX_PATTERN_BYTES {
         Pattern::like(before_nul(&pattern), escape, Case::Ignored).matches(before_nul(&text))?
+    } else if escape.is_none() && pattern.len() <= MAX_PATTERN_BYTES {
+        pattern::is_like(pattern.as_bytes(), text.as_bytes())
     } else {
         Value::exec_like(&pattern, &text, escape)?
     };

@@ -1,13 +1,17 @@
-//! Functions that build strings and blobs. Each computes the exact size of its result and then calls the engine.
+//! Functions that build strings and blobs. Each admits the size of its result before it builds it.
 
 use ferrolite_sql_runtime::budget::admit_value;
+use ferrolite_sql_text::literal;
 use limbo_core::functions::string::{exec_lpad, exec_repeat, exec_rpad};
 use limbo_core::{Connection, Numeric, Value};
 
-use super::arguments::{Arguments, Result, bytes, content, sum, text_size};
+use super::arguments::{Arguments, Result, bytes, content, push_text, sum, text_size};
 use super::invalid_text::text_or_blob;
 use super::json::reals;
 use super::printf;
+
+/// Room for a number as text.
+const NUMBER_BYTES: usize = 24;
 
 /// A length or count as the engine reads it. Negative numbers and anything that is not a number count as 0.
 fn count(value: &Value) -> usize {
@@ -92,6 +96,12 @@ pub(crate) fn replace(_: &Connection, arguments: Arguments<'_>) -> Result<Value>
         let kept = source.len() - matches * pattern.len();
         admit_value(kept.saturating_add(matches.saturating_mul(inserted)))?;
     }
+    if let [Some(source), Some(pattern), Some(new)] =
+        [source, pattern, replacement].map(Value::to_text)
+        && pattern.bytes().next().is_some_and(|first| first != 0)
+    {
+        return Ok(Value::build_text(source.replace(pattern, new)));
+    }
     Ok(Value::exec_replace(source, pattern, replacement)?)
 }
 
@@ -103,14 +113,20 @@ pub(crate) fn printf(_: &Connection, arguments: Arguments<'_>) -> Result<Value> 
 }
 
 pub(crate) fn hex(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    admit_value(bytes(arguments.get(0)).len().saturating_mul(2))?;
-    Ok(arguments.get(0).exec_hex())
+    let content = content(arguments.get(0)).unwrap_or_default();
+    admit_value(content.len().saturating_mul(2))?;
+    let mut digits = String::with_capacity(content.len() * 2);
+    literal::push_hex(&mut digits, &content);
+    Ok(Value::build_text(digits))
 }
 
 pub(crate) fn quote(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     admit_value(quoted_size(arguments.get(0)))?;
-    let real = reals::text(arguments.get(0));
-    Ok(real.map_or_else(|| arguments.get(0).exec_quote(), Value::build_text))
+    let literal = match arguments.get(0).to_text() {
+        Some(text) => Some(literal::text(super::arguments::before_nul(text))),
+        None => reals::text(arguments.get(0)),
+    };
+    Ok(literal.map_or_else(|| arguments.get(0).exec_quote(), Value::build_text))
 }
 
 pub(crate) fn unistr_quote(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
@@ -144,7 +160,10 @@ fn quoted_size(value: &Value) -> usize {
 
 /// `CAST(… AS TEXT)`.
 pub(crate) fn cast_to_text(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    mapped(arguments.get(0), <[u8]>::to_vec, str::to_owned)
+    match arguments.get(0) {
+        number @ Value::Numeric(_) => joined([number].into_iter(), ""),
+        other => mapped(other, <[u8]>::to_vec, str::to_owned),
+    }
 }
 
 pub(crate) fn lower(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
@@ -182,24 +201,15 @@ pub(crate) fn admit_text(arguments: Arguments<'_>) -> Result {
 }
 
 pub(crate) fn concat(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    admit_value(sum(arguments.iter().map(size_unless_number)))?;
-    Ok(Value::exec_concat_strings(arguments.iter()))
+    joined(arguments.iter(), "")
 }
 
 pub(crate) fn concat_ws(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    let separator = arguments.get(0);
-    if matches!(separator, Value::Null) {
+    let Some(separator) = arguments.get(0).cast_text_ref() else {
         return Ok(Value::Null);
-    }
+    };
     let parts = arguments.iter().skip(1);
-    let parts = parts.filter(|part| !matches!(part, Value::Null));
-    let gaps = parts.clone().count().saturating_sub(1);
-    let separators = gaps.saturating_mul(text_size(separator));
-    admit_value(sum(parts.clone().map(size_unless_number)).saturating_add(separators))?;
-    // The engine's function ignores blobs, as it does NULL.
-    let separator = separator.cast_text_ref().unwrap_or_default();
-    let parts: Vec<_> = parts.filter_map(Value::cast_text_ref).collect();
-    Ok(Value::build_text(parts.join(&*separator)))
+    joined(parts.filter(|it| !matches!(it, Value::Null)), &separator)
 }
 
 /// The `||` operator. The result is a blob if it is not valid UTF-8.
@@ -207,20 +217,34 @@ pub(crate) fn join(left: &Value, right: &Value) -> Result<Value> {
     if matches!(left, Value::Null) || matches!(right, Value::Null) {
         return Ok(Value::Null);
     }
-    admit_value(sum([left, right].map(|it| bytes(it).len())))?;
     if !matches!(left, Value::Blob(_)) && !matches!(right, Value::Blob(_)) {
-        return left.exec_concat(right);
+        return joined([left, right].into_iter(), "");
     }
+    admit_value(sum([left, right].map(|it| bytes(it).len())))?;
     let parts = [left, right].map(|it| content(it).unwrap_or_default());
     Ok(text_or_blob(parts.concat()))
 }
 
-/// Numbers are not formatted twice. The check of the result covers their few bytes.
-fn size_unless_number(value: &Value) -> usize {
-    match value {
-        Value::Numeric(_) => 0,
-        _ => text_size(value),
+/// Joins values as text, with one allocation. The check of the result covers the few bytes of numbers.
+fn joined<'v>(parts: impl Iterator<Item = &'v Value> + Clone, separator: &str) -> Result<Value> {
+    let (mut size, mut numbers) = (0, 0);
+    for part in parts.clone() {
+        match part {
+            Value::Numeric(_) => numbers += 1,
+            _ => size = sum([size, text_size(part)]),
+        }
+        size = size.saturating_add(separator.len());
     }
+    size = size.saturating_sub(separator.len());
+    admit_value(size)?;
+    let mut text = String::with_capacity(size + numbers * NUMBER_BYTES);
+    for (nth, part) in parts.enumerate() {
+        if nth > 0 && !separator.is_empty() {
+            text.push_str(separator);
+        }
+        push_text(&mut text, part);
+    }
+    Ok(Value::build_text(text))
 }
 
 /// Admits the result of `strftime()`, counting the shortest expansion of each substitution.

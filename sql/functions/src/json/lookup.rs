@@ -1,9 +1,10 @@
-//! Lookups in short JSON text, without converting it to JSONB.
+//! Lookups in short documents, without converting or copying them.
 //!
 //! For each call, the engine parses the document, copies it into its cache, and copies the selected part twice. That pays
-//! only for a long document. A shortcut therefore runs first, which reads standard JSON in place. It declines JSON5, JSONB,
+//! only for a long document. A shortcut therefore runs first, which reads standard JSON and JSONB in place. It declines JSON5,
 //! unusual paths and every error, and the engine's instruction then runs as if there were no shortcut.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use ferrolite_sql_bytecode::programs::{self, goto, target};
@@ -11,14 +12,13 @@ use ferrolite_sql_bytecode::{Insn, PreparedProgram, native};
 use limbo_core::types::{Text, ValueType};
 use limbo_core::{Connection, Value};
 
-use super::binary;
+use super::binary::{self, Node};
 use super::path::{Path, Step};
+use super::write::{self, MAX_DEPTH};
 use crate::arguments::{Arguments, Result, bytes};
 
 /// A longer document is left to the engine, which parses it only once for several calls.
 const MAX_BYTES: usize = 2 << 10;
-/// Bounds the recursion.
-const MAX_DEPTH: usize = 64;
 
 type Shortcut = fn(Arguments<'_>) -> Option<Value>;
 
@@ -41,17 +41,27 @@ impl Call {
             return None;
         };
         let shortcut: Shortcut = match (func.func.to_string().as_str(), func.arg_count) {
-            ("->", 2) => |it| Some(select(it, true)?.map_or(Value::Null, document)),
-            ("->>", 2) => |it| select(it, true)?.map_or(Some(Value::Null), sql_value),
-            ("json", 1) => |it| select(it, false)?.map(document),
-            ("json_extract", 2) => |it| match select(it, false)? {
+            ("->", 2) => |it| Some(select(it, true)?.as_deref().map_or(Value::Null, document)),
+            ("->>", 2) => |it| {
+                select(it, true)?
+                    .as_deref()
+                    .map_or(Some(Value::Null), sql_value)
+            },
+            ("json", 1) => |it| select(it, false)?.as_deref().map(document),
+            ("json_extract", 2) => |it| match select(it, false)?.as_deref() {
                 Some(found) if found.starts_with(['[', '{']) => Some(document(found)),
                 found => found.map_or(Some(Value::Null), sql_value),
             },
-            ("json_type", 1 | 2) => |it| Some(select(it, false)?.map_or(Value::Null, type_of)),
+            ("json_extract", 3..) => select_several,
+            ("json_type", 1 | 2) => {
+                |it| Some(select(it, false)?.as_deref().map_or(Value::Null, type_of))
+            }
             ("json_array_length", 1 | 2) => |it| {
                 let length = |found: &str| i64::try_from(elements(found.as_bytes()).count()).ok();
-                Some((select(it, false)?.and_then(length)).map_or(Value::Null, Value::from_i64))
+                Some(
+                    (select(it, false)?.as_deref().and_then(length))
+                        .map_or(Value::Null, Value::from_i64),
+                )
             },
             _ => return None,
         };
@@ -95,31 +105,96 @@ pub(super) fn is_standard(text: &str) -> bool {
     skip_value(skip_space(text.as_bytes()), 0).is_some_and(|rest| skip_space(rest).is_empty())
 }
 
-/// Returns the text at the path in the second argument, if it exists. An operator also accepts a bare key or index.
-fn select(arguments: Arguments<'_>, is_operator: bool) -> Option<Option<&str>> {
-    let text = arguments.get(0).to_text()?;
-    if text.len() > MAX_BYTES || !is_standard(text) {
-        return None;
+/// Returns the text at the path in the second argument, if it exists.
+fn select(arguments: Arguments<'_>, is_operator: bool) -> Option<Option<Cow<'_, str>>> {
+    Source::of(arguments.get(0))?.select(arguments.optional(1), is_operator)
+}
+
+/// Returns an array of the values at several paths.
+fn select_several(arguments: Arguments<'_>) -> Option<Value> {
+    let (source, mut array) = (Source::of(arguments.get(0))?, String::with_capacity(128));
+    for path in arguments.iter().skip(1) {
+        array.push(if array.is_empty() { '[' } else { ',' });
+        array.push_str(
+            source
+                .select(Some(path), false)?
+                .as_deref()
+                .unwrap_or("null"),
+        );
     }
-    let root = skip_space(text.as_bytes());
-    let found = match arguments.optional(1) {
-        None => Some(root),
-        Some(path @ Value::Text(_)) if bytes(path).starts_with(b"$") => {
-            follow(root, Path::new(path.to_text()?).ok()?)?
+    array.push(']');
+    Some(document(&array))
+}
+
+/// A valid document.
+#[derive(Clone, Copy)]
+enum Source<'a> {
+    Text(&'a str),
+    Binary(&'a [u8], Node),
+}
+
+impl<'a> Source<'a> {
+    fn of(document: &'a Value) -> Option<Self> {
+        match document {
+            _ if bytes(document).len() > MAX_BYTES => None,
+            Value::Blob(blob) => {
+                // A shorter blob may also be JSON text.
+                let root = Node::read(blob, 0).filter(|it| it.end == blob.len() && it.end > 8)?;
+                is_plain(blob, root, 0).then_some(Self::Binary(blob, root))
+            }
+            _ => document
+                .to_text()
+                .filter(|it| is_standard(it))
+                .map(Self::Text),
         }
-        Some(key @ Value::Text(_)) if is_operator && is_word(bytes(key)) => {
-            member(root, bytes(key))?
+    }
+
+    fn select(self, path: Option<&Value>, is_operator: bool) -> Option<Option<Cow<'a, str>>> {
+        match self {
+            Self::Text(text) => {
+                let root = skip_space(text.as_bytes());
+                let Some(found) = follow(root, path, is_operator, member, elements)? else {
+                    return Some(None);
+                };
+                let (start, end) = (found.len(), skip_value(found, 0)?.len());
+                Some(Some(text.get(text.len() - start..text.len() - end)?.into()))
+            }
+            Self::Binary(blob, root) => {
+                let member = |it: Node, key: &[u8]| match it.kind {
+                    binary::OBJECT => Some(it.member(blob, key).ok()?.map(|it| it.1)),
+                    _ => Some(None),
+                };
+                let elements =
+                    |it: Node| it.children(blob).filter(move |_| it.kind == binary::ARRAY);
+                let Some(found) = follow(root, path, is_operator, member, elements)? else {
+                    return Some(None);
+                };
+                let mut text = String::with_capacity(2 * (found.end - found.start));
+                write::node(&mut text, blob, found, 0)?;
+                is_standard(&text).then_some(Some(text.into()))
+            }
         }
-        Some(index) if is_operator => {
-            elements(root).nth(u16::try_from(index.as_int()?).ok()?.into())
+    }
+}
+
+/// Whether a node is well formed, and has no JSON5 and no key with an escape.
+fn is_plain(blob: &[u8], node: Node, depth: usize) -> bool {
+    match node.kind {
+        _ if node.payload - node.start > 3 => false,
+        binary::NULL | binary::TRUE | binary::FALSE => node.end == node.start + 1,
+        binary::INTEGER | binary::FLOAT => node.end > node.payload,
+        binary::TEXT | binary::TEXT_JSON | binary::TEXT_RAW => true,
+        binary::ARRAY | binary::OBJECT if depth < MAX_DEPTH => {
+            let (mut end, mut is_key) = (node.payload, false);
+            let are_plain = node.children(blob).all(|child| {
+                (end, is_key) = (child.end, node.kind == binary::OBJECT && !is_key);
+                (!is_key || matches!(child.kind, binary::TEXT | binary::TEXT_RAW))
+                    && is_plain(blob, child, depth + 1)
+            });
+            are_plain && end == node.end && !is_key
         }
-        Some(_) => return None,
-    };
-    let Some(found) = found else {
-        return Some(None);
-    };
-    let (start, end) = (found.len(), skip_value(found, 0)?.len());
-    text.get(text.len() - start..text.len() - end).map(Some)
+        _ => false,
+    }
 }
 
 fn is_word(key: &[u8]) -> bool {
@@ -127,24 +202,48 @@ fn is_word(key: &[u8]) -> bool {
     key.first().is_some_and(is_letter) && key.iter().all(|it| is_letter(it) || it.is_ascii_digit())
 }
 
-/// Follows a path, which must be valid to its end. Here and below, a value is the text from its first byte on.
-fn follow<'t>(root: &'t [u8], mut path: Path<'_>) -> Option<Option<&'t [u8]>> {
+/// Follows a path, which must be valid to its end. An operator also accepts a bare key or index.
+fn follow<V: Copy, E: Iterator<Item = V>>(
+    root: V,
+    path: Option<&Value>,
+    is_operator: bool,
+    member: impl Fn(V, &[u8]) -> Option<Option<V>>,
+    elements: impl Fn(V) -> E,
+) -> Option<Option<V>> {
+    let mut path = match path {
+        None => return Some(Some(root)),
+        Some(path @ Value::Text(_)) if bytes(path).starts_with(b"$") => {
+            Path::new(path.to_text()?).ok()?
+        }
+        Some(key @ Value::Text(_)) if is_operator && is_word(bytes(key)) => {
+            return member(root, bytes(key));
+        }
+        Some(index) if is_operator => {
+            return Some(elements(root).nth(u16::try_from(index.as_int()?).ok()?.into()));
+        }
+        Some(_) => return None,
+    };
     let mut found = Some(root);
     while !path.is_at_end() {
-        let parent = found.unwrap_or_default();
         found = match path.step(path.container()).ok()?? {
-            Step::Key(key) => member(parent, key.plain()?.as_bytes())?,
-            Step::Index(nth) => elements(parent).nth(u16::try_from(nth).ok()?.into()),
-            Step::FromEnd(back) => {
-                let nth = elements(parent).count().checked_sub(back);
-                nth.and_then(|nth| elements(parent).nth(nth))
+            Step::Key(key) => {
+                let key = key.plain()?.as_bytes();
+                found.map_or(Some(None), |parent| member(parent, key))?
             }
+            Step::Index(nth) => {
+                let nth = u16::try_from(nth).ok()?.into();
+                found.and_then(|parent| elements(parent).nth(nth))
+            }
+            Step::FromEnd(back) => found.and_then(|parent| {
+                elements(parent).nth(elements(parent).count().checked_sub(back)?)
+            }),
         };
     }
     Some(found)
 }
 
-/// Returns the first member with this key. Declines at a key that has an escape.
+/// Returns the first member with this key. Declines at a key that has an escape. Here and below, a value is the text from its
+/// first byte on.
 fn member<'t>(value: &'t [u8], key: &[u8]) -> Option<Option<&'t [u8]>> {
     let mut next = value.strip_prefix(b"{");
     while let Some([b'"', candidate @ ..]) = next.map(skip_space) {

@@ -9,6 +9,7 @@ use ferrolite_sql_bytecode::instructions::{copy, numbered};
 use ferrolite_sql_bytecode::programs::{self, goto, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, native};
 use ferrolite_sql_runtime::transaction::INFALLIBLE_FUNCTION;
+use ferrolite_sql_text::literal;
 use limbo_core::types::{Text, ValueType};
 use limbo_core::{Connection, Numeric, Value};
 
@@ -35,8 +36,9 @@ pub(crate) fn text(value: &Value) -> Option<String> {
         Value::Numeric(Numeric::Float(real)) if f64::from(*real).is_finite() => f64::from(*real),
         _ => return None,
     };
-    if has_few_digits(real) && real.abs() >= 1e-4 {
-        return Some(format!("{real:?}"));
+    let mut text = String::new();
+    if literal::push_short_real(&mut text, real) {
+        return Some(text);
     }
     let short = Some(value.to_string()).filter(|it| it.parse() == Ok(real));
     short.or_else(|| long(real))

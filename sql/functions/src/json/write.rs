@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use ferrolite_sql_text::literal;
 use limbo_core::types::{Text, TextSubtype};
 use limbo_core::{Numeric, Value, json};
 
@@ -10,7 +11,7 @@ use super::reals;
 use crate::arguments::{Arguments, Result};
 
 /// The engine writes and checks the deeper parts of a document.
-const MAX_DEPTH: usize = 64;
+pub(super) const MAX_DEPTH: usize = 64;
 
 /// Returns an array of the arguments, or an object of their pairs. `size` is an estimate of its length.
 pub(super) fn container(arguments: Arguments<'_>, is_object: bool, size: usize) -> Result<Value> {
@@ -38,13 +39,13 @@ fn separator(nth: usize, is_object: bool) -> &'static str {
     }
 }
 
-fn value(out: &mut String, value: &Value) -> Result {
+pub(super) fn value(out: &mut String, value: &Value) -> Result {
     match value {
         Value::Null => out.push_str("null"),
         Value::Text(text) if text.subtype == TextSubtype::Json => out.push_str(text.as_str()),
         Value::Text(text) => string(out, text.as_str()),
-        // Writing to a string cannot fail.
-        Value::Numeric(Numeric::Integer(integer)) => drop(write!(out, "{integer}")),
+        Value::Numeric(Numeric::Integer(integer)) => literal::push_integer(out, *integer),
+        Value::Numeric(Numeric::Float(real)) if literal::push_short_real(out, (*real).into()) => {}
         _ if let Some(real) = reals::text(value) => out.push_str(&real),
         // An infinity, or a blob, which must be JSONB.
         _ => {
@@ -56,7 +57,7 @@ fn value(out: &mut String, value: &Value) -> Result {
     Ok(())
 }
 
-fn string(out: &mut String, mut rest: &str) {
+pub(super) fn string(out: &mut String, mut rest: &str) {
     out.push('"');
     while let Some(at) = rest
         .bytes()
@@ -72,6 +73,7 @@ fn string(out: &mut String, mut rest: &str) {
             '\n' => out.push('n'),
             '\r' => out.push('r'),
             '\t' => out.push('t'),
+            // Writing to a string cannot fail.
             control @ ..' ' => drop(write!(out, "u{:04x}", u32::from(control))),
             other => out.push(other),
         }
@@ -94,7 +96,7 @@ pub(super) fn document(document: Vec<u8>, size: usize) -> Result<Value> {
 }
 
 /// Writes a node, unless it contains JSON5 or invalid text.
-fn node(out: &mut String, document: &[u8], at: Node, depth: usize) -> Option<()> {
+pub(super) fn node(out: &mut String, document: &[u8], at: Node, depth: usize) -> Option<()> {
     let payload = || str::from_utf8(document.get(at.payload..at.end)?).ok();
     match at.kind {
         binary::NULL => out.push_str("null"),

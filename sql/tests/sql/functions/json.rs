@@ -101,6 +101,12 @@ fn short_and_long_documents_give_the_same_results() {
             run(&mut session, &sql).map_err(|error| error.to_string())
         });
         assert_eq!(short, long, "{call} of {document}");
+        let binary = call.replace('@', &format!("jsonb('{}')", document.replace('\'', "''")));
+        let sql = format!("SELECT quote({binary}), hex({binary}), subtype({binary})");
+        let found = run(&mut session, &sql).map_err(|error| error.to_string());
+        if !call.contains("json_valid") {
+            assert_eq!(found, long, "{call} of {document} as JSONB");
+        }
     };
     for (nth, document) in documents.into_iter().enumerate() {
         for call in [
@@ -119,6 +125,7 @@ fn short_and_long_documents_give_the_same_results() {
                 "@ -> ?",
                 "@ ->> ?",
                 "json_extract(@, ?)",
+                "json_extract(@, '$.c', ?)",
                 "json_type(@, ?)",
                 "json_array_length(@, ?)",
             ] {
@@ -150,11 +157,15 @@ fn text_is_written_as_the_engine_writes_jsonb() {
         play(&format!(
             "SELECT json_array({value}, 1) = json(jsonb_array({value}, 1)) => 1
             SELECT json_object('\"', {value}, json('[]'), 2) = json(jsonb_object('\"', {value}, json('[]'), 2)) => 1
+            SELECT json_group_array(v) = json(jsonb_group_array(v)) FROM (SELECT {value} v UNION ALL SELECT 1) => 1
+            SELECT json_group_object(k, {value}) = json(jsonb_group_object(k, {value})) FROM (SELECT '\"' k UNION ALL VALUES (NULL), (7), (1.5)) => 1
             SELECT json_set('{{\"\\t\":[true]}}', '$.a', {value}) = json(jsonb_set('{{\"\\t\":[true]}}', '$.a', {value})) => 1"
         ));
     }
     play(
         "SELECT json_array(), json_object() => []|{}
+        SELECT json_group_array(1), json_group_object('a', 1) WHERE 0 => []|{}
+        SELECT json_group_array(x'0102') => !JSON cannot hold BLOB values
         SELECT json_array(x'ff') => !JSON cannot hold BLOB values
         SELECT json_object('a') => !an even number of arguments",
     );
