@@ -67,8 +67,6 @@ use limbo_core::schema::{BTreeTable, Schema};
 use limbo_core::{Connection, Func, LimboError, QueryMode, SqliteDialect, Value};
 use turso_parser::ast::{Cmd, CreateTableBody, QualifiedName, Stmt};
 
-use crate::pragma::schema_functions;
-
 pub use attached::Usage;
 pub(crate) use ferrolite_sql_corrections::compat::expand_views::remember as remember_views;
 pub use ferrolite_sql_corrections::compat::instead_of_ddl::ViewTriggers;
@@ -278,10 +276,10 @@ impl limbo_core::Dialect for Dialect {
     }
 
     fn register_catalog(&self, schema: &mut Schema, custom_types: bool) -> Result<()> {
-        SqliteDialect.register_catalog(schema, custom_types)?;
-        ferrolite_sql_schema::vector_index::top_k::register(schema)?;
-        functions::json::each::register(schema)?;
-        schema_functions::register(schema)
+        if custom_types {
+            SqliteDialect.register_catalog(schema, true)?;
+        }
+        pragma::built_in_tables::register(schema)
     }
 
     fn register_native_extensions(

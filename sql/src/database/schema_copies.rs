@@ -18,7 +18,7 @@ use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, Database as Engine};
 use parking_lot::Mutex;
-use rustc_hash::{FxBuildHasher, FxHashMap};
+use rustc_hash::FxHashMap;
 
 /// With fewer tables, a deep copy costs less than the rest of a schema change.
 const MIN_TABLES: usize = 100;
@@ -144,29 +144,65 @@ fn address<T>(object: &Arc<T>) -> usize {
     Arc::as_ptr(object).addr()
 }
 
-/// Calls `visit` with the address of each object, and the name of the table or view that it belongs to. A shared
-/// object is never changed, so its address identifies it.
-fn each_object<'s>(schema: &'s Schema, mut visit: impl FnMut(usize, &'s str)) {
-    let tables = schema.table_names(MAIN).zip(schema.tables(MAIN));
-    tables.for_each(|(name, it)| visit(address(it), name));
-    (schema.views(MAIN)).for_each(|(name, it)| visit(address(it), name));
-    (schema.indexes(MAIN)).for_each(|it| visit(address(it), &it.table_name));
-    (schema.triggers(MAIN)).for_each(|it| visit(address(it), &it.table_name));
-}
-
 /// Returns the names of the tables and views that have an object in only one of two schemas, in lowercase.
 fn differing(one: &Schema, other: &Schema) -> BTreeSet<String> {
-    let capacity = 4 * one.tables(MAIN).size_hint().0;
-    let mut unmatched = FxHashMap::with_capacity_and_hasher(capacity, FxBuildHasher);
-    each_object(one, |address, name| {
-        unmatched.insert(address, name);
-    });
-    let mut names = BTreeSet::new();
-    each_object(other, |address, name| {
-        if unmatched.remove(&address).is_none() {
-            names.insert(name.to_ascii_lowercase());
-        }
-    });
-    names.extend(unmatched.into_values().map(str::to_ascii_lowercase));
+    let (both, mut names) = ([one, other], BTreeSet::new());
+    let tables = both.map(|it| it.table_names(MAIN).zip(it.tables(MAIN)));
+    names.extend(unmatched(tables).map(|(name, _)| name.to_ascii_lowercase()));
+    names.extend(
+        unmatched(both.map(|it| it.views(MAIN))).map(|(name, _)| name.to_ascii_lowercase()),
+    );
+    let indexes = both.map(|it| it.indexes(MAIN).map(|it| ((), it)));
+    names.extend(unmatched(indexes).map(|((), it)| it.table_name.to_ascii_lowercase()));
+    let triggers = both.map(|it| it.triggers(MAIN).map(|it| ((), it)));
+    names.extend(unmatched(triggers).map(|((), it)| it.table_name.to_ascii_lowercase()));
     names
+}
+
+/// Returns the objects that are in only one of two lists. A shared object is never changed, so its address identifies it.
+///
+/// Hash tables with almost the same keys have almost the same order, so most objects are matched without a lookup.
+fn unmatched<'s, N, T: 's>(
+    lists: [impl Iterator<Item = (N, &'s Arc<T>)>; 2],
+) -> impl Iterator<Item = (N, &'s Arc<T>)> {
+    let [mut one, mut other] = lists;
+    let (mut left, mut right) = (one.next(), other.next());
+    let mut single = FxHashMap::default();
+    let key = |object: &Option<(N, &Arc<T>)>| object.as_ref().map(|it| address(it.1));
+    loop {
+        match (key(&left), key(&right)) {
+            (None, None) => return single.into_values(),
+            (a, b) if a == b => (left, right) = (one.next(), other.next()),
+            (Some(a), _) if single.remove(&a).is_some() => left = one.next(),
+            (_, Some(b)) if single.remove(&b).is_some() => right = other.next(),
+            _ => {
+                single.extend(left.into_iter().chain(right).map(|it| (address(it.1), it)));
+                (left, right) = (one.next(), other.next());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn objects_are_matched_in_any_order() {
+        let objects: Vec<_> = (0..5).map(Arc::new).collect();
+        let list = |numbers: &'static [usize]| {
+            numbers
+                .iter()
+                .filter_map(|nth| Some((*nth, objects.get(*nth)?)))
+        };
+        for (one, other, expected) in [
+            (&[0, 1, 2][..], &[0, 1, 2][..], &[][..]),
+            (&[0, 1, 2], &[3, 0, 1, 2], &[3]),
+            (&[0, 1, 2, 3], &[3, 2, 4, 0], &[1, 4]),
+            (&[0, 1], &[], &[0, 1]),
+        ] {
+            let found: BTreeSet<_> = unmatched([one, other].map(list)).map(|it| it.0).collect();
+            assert_eq!(Vec::from_iter(found), expected);
+        }
+    }
 }

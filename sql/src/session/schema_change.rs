@@ -102,10 +102,15 @@ impl Session {
     pub(super) fn change_schema(&self, statement: &mut Statement) -> Result<Step, Error> {
         let definition = statement.findings.definition.clone();
         let mut act = || self.advance_or_reset(statement);
-        match definition {
+        let step = match &definition {
             Some(it) => it.run(&self.client, |error| self.explain_write(error), act),
             None => act(),
+        }?;
+        if matches!(definition.as_deref(), Some(Definition::Alter(_))) {
+            let version = self.connection.current_schema().schema_version;
+            self.last_schema_change.store(version, Ordering::Relaxed);
         }
+        Ok(step)
     }
 
     /// Steps a CREATE or DROP, and records the objects that it changes.

@@ -30,14 +30,12 @@ pub(super) fn everything(connection: &Arc<Connection>) -> Result {
     crate::remember_views(connection, texts)
 }
 
-/// Loads the main schema, in which only these tables, views and triggers have changed, and nothing was renamed.
+/// Loads the main schema, in which only these tables, views and triggers have changed. A renamed table is listed under both names.
 pub(super) fn tables(client: &SessionContext, names: &BTreeSet<&str>) -> Result {
     let connection = &client.connection;
     let is_stored = |name: &&str| {
-        connection
-            .current_schema()
-            .get_btree_table(MAIN, name)
-            .is_some()
+        let table = connection.current_schema().get_table(MAIN, name);
+        table.is_none_or(|it| it.btree().is_some())
     };
     if names.len() > MAX_TABLES || !names.iter().all(is_stored) {
         return everything(connection);

@@ -9,8 +9,8 @@ use ferrolite_sql_runtime::{budget, transaction};
 use ferrolite_sql_syntax::ast::visit::refuse;
 use limbo_core::{Connection, LimboError, MAIN_DB_ID, Pager, TEMP_DB_ID, Value};
 
+use super::rowid_parents::read;
 use super::schema_functions::{Arguments, Rows};
-use super::small_children::read;
 
 pub(super) const NAME: &str = "dbstat";
 pub(super) const COLUMNS: &[&str] = &[

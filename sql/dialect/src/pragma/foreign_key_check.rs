@@ -1,6 +1,6 @@
 //! `PRAGMA foreign_key_check`: finds orphans, the rows whose parent is missing.
 //!
-//! Each foreign key, except in [small tables](super::small_children) without orphans, is checked by one query, which the engine
+//! Each foreign key, unless it [refers to a rowid](super::rowid_parents) and has no orphans, is checked by one query, which the engine
 //! runs when its rows are requested:
 //!
 //! ```sql
@@ -21,8 +21,8 @@ use limbo_core::schema::{BTreeTable, ForeignKey};
 use limbo_core::{Connection, LimboError, Statement, StepResult, Value};
 
 use super::names::References;
+use super::rowid_parents::lacks_orphans;
 use super::schema_functions::{Arguments, Rows};
-use super::small_children::lacks_orphans;
 use super::stored::Stored;
 
 /// Returns the orphans of all tables, or of the requested one.

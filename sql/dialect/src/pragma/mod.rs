@@ -8,6 +8,7 @@
 //! The engine evaluates a PRAGMA at compile time, so the statement is [compiled](Plan) again for each run.
 
 pub mod attached;
+pub(crate) mod built_in_tables;
 pub mod catalog;
 pub(crate) mod check_reports;
 mod dbstat;
@@ -17,9 +18,9 @@ mod index_columns;
 pub mod integrity_check;
 mod names;
 mod ordinary_tables;
+mod rowid_parents;
 pub(crate) mod schema_functions;
 mod setting_functions;
-mod small_children;
 mod stored;
 mod view_columns;
 mod virtual_tables;

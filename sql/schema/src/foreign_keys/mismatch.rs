@@ -11,6 +11,7 @@
 //! it, so the keys are hidden from the engine for that statement.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::{SessionContext, settings};
@@ -25,6 +26,9 @@ use crate::table_syntax::assigns;
 
 /// Precedes the name of a parent table to hide it from the engine.
 const HIDDEN: char = '\0';
+
+/// Whether this process has ever hidden a key. Until then, no statement has to search all tables for one.
+static HAS_HIDDEN: AtomicBool = AtomicBool::new(false);
 
 /// A foreign key whose parent table exists but has no matching unique key.
 struct Mismatch {
@@ -197,6 +201,9 @@ pub fn hide(client: &SessionContext, table: &str) -> Result {
     defer_pragma::change(client, |_, key| {
         let is_one =
             key.parent_table.eq_ignore_ascii_case(table) && !leads_to_key(&schema, &parent, key);
+        if is_one {
+            HAS_HIDDEN.store(true, Ordering::Release);
+        }
         is_one.then(|| ForeignKey {
             parent_table: format!("{HIDDEN}{}", key.parent_table),
             ..key.clone()
@@ -221,6 +228,9 @@ pub fn is_dropped_with_table(schema: &Schema, table: &str, key: &ForeignKey) -> 
 
 /// Makes the hidden keys visible to the engine again.
 pub fn show(client: &SessionContext) -> Result {
+    if !HAS_HIDDEN.load(Ordering::Acquire) {
+        return Ok(());
+    }
     defer_pragma::change(client, |_, key| {
         let name = key.parent_table.strip_prefix(HIDDEN)?;
         Some(ForeignKey {

@@ -181,7 +181,14 @@ impl<'a> Editor<'a> {
         }
         match self.target.is_temporary {
             true => {}
-            false if renames => reload::everything(self.connection())?,
+            // Sequences and virtual tables refer to tables by name.
+            false
+                if renames
+                    && (self.table.has_autoincrement
+                        || virtual_tables::exist(self.connection())) =>
+            {
+                reload::everything(self.connection())?
+            }
             false => reload::tables(self.client, &tables)?,
         }
         let temporary = self.rows.iter().filter(|row| row.is_temporary);

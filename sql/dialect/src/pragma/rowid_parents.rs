@@ -1,14 +1,15 @@
-//! Checks the foreign keys of small tables on their pages, which is much quicker than compiling a query for each key.
+//! Checks foreign keys that refer to a rowid on the pages, which is much quicker than compiling and running a query for each key.
 //!
 //! This can only show that there are no orphans. Anything else, including anything unusual, is left to the query.
 
+use ferrolite_sql_runtime::budget::check_interrupt;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
 use limbo_core::storage::sqlite3_ondisk::{BTreeCell, PageContent};
 use limbo_core::types::ValueIterator;
 use limbo_core::{Connection, IOExt, Numeric, Pager, ValueRef};
 
-/// With more pages, the query takes longer to run than to compile.
-const MAX_PAGES: usize = 32;
+/// The values are sorted in batches of about this many, so that each parent is searched once for a batch.
+const BATCH_VALUES: usize = 1 << 15;
 
 /// The depth of a B-tree, unless it is corrupt.
 const MAX_DEPTH: usize = 20;
@@ -24,11 +25,22 @@ pub(super) fn lacks_orphans(
     let is_empty = |root: &PageContent| Some(root.is_leaf() && root.cell_count() == 0);
     let has_all_parents = || {
         let parent = schema.get_btree_table(key.parent_namespace, &key.parent_table)?;
-        let mut values = integers(&pager, child, column_for_rowid(child, key, &parent)?)?;
-        values.sort_unstable();
-        values.dedup();
-        let is_present = |&rowid: &i64| contains(&pager, &parent, rowid) == Some(true);
-        Some(values.iter().all(is_present))
+        let column = column_for_rowid(child, key, &parent)?;
+        let (mut pages, mut values) = (vec![(child.root_page, 0)], Vec::new());
+        while let Some((number, depth)) = pages.pop() {
+            let children = integers(&pager, number, column, &mut values)?;
+            (depth < MAX_DEPTH && check_interrupt().is_ok()).then_some(())?;
+            pages.extend(children.into_iter().rev().map(|it| (it, depth + 1)));
+            if values.len() >= BATCH_VALUES || pages.is_empty() {
+                values.sort_unstable();
+                values.dedup();
+                for rowid in values.drain(..) {
+                    (contains(&pager, &parent, rowid)? && check_interrupt().is_ok())
+                        .then_some(())?;
+                }
+            }
+        }
+        Some(true)
     };
     pager.holds_read_lock()
         && (read(&pager, child.root_page, is_empty) == Some(true)
@@ -51,32 +63,26 @@ fn column_for_rowid(child: &BTreeTable, key: &ForeignKey, parent: &BTreeTable) -
     (is_alias && is_in_record && child.has_rowid && parent.has_rowid).then_some(position)
 }
 
-/// The values of a column other than NULL, if the table is small and all of them are integers.
-fn integers(pager: &Pager, table: &BTreeTable, column: usize) -> Option<Vec<i64>> {
-    let usable_bytes = pager.usable_space();
-    let (mut pages, mut values) = (vec![table.root_page], Vec::new());
-    let mut next = 0;
-    while let Some(&number) = pages.get(next) {
-        read(pager, number, |page| {
-            for cell in 0..page.cell_count() {
-                match page.cell_get(cell, usable_bytes).ok()? {
-                    BTreeCell::TableInteriorCell(cell) => pages.push(cell.left_child_page.into()),
-                    BTreeCell::TableLeafCell(cell) if cell.first_overflow_page.is_none() => {
-                        match ValueIterator::new(cell.payload).ok()?.nth(column)?.ok()? {
-                            ValueRef::Null => {}
-                            ValueRef::Numeric(Numeric::Integer(value)) => values.push(value),
-                            _ => return None,
-                        }
+/// Adds the values of a column in a page other than NULL, if all of them are integers. Returns the children of the page.
+fn integers(pager: &Pager, number: i64, column: usize, values: &mut Vec<i64>) -> Option<Vec<i64>> {
+    let (usable_bytes, mut children) = (pager.usable_space(), Vec::new());
+    read(pager, number, |page| {
+        for cell in 0..page.cell_count() {
+            match page.cell_get(cell, usable_bytes).ok()? {
+                BTreeCell::TableInteriorCell(cell) => children.push(cell.left_child_page.into()),
+                BTreeCell::TableLeafCell(cell) if cell.first_overflow_page.is_none() => {
+                    match ValueIterator::new(cell.payload).ok()?.nth(column)?.ok()? {
+                        ValueRef::Null => {}
+                        ValueRef::Numeric(Numeric::Integer(value)) => values.push(value),
+                        _ => return None,
                     }
-                    _ => return None,
                 }
+                _ => return None,
             }
-            pages.extend(page.rightmost_pointer().ok()?.map(i64::from));
-            (pages.len() <= MAX_PAGES).then_some(())
-        })?;
-        next += 1;
-    }
-    Some(values)
+        }
+        children.extend(page.rightmost_pointer().ok()?.map(i64::from));
+        Some(children)
+    })
 }
 
 /// Whether a table has the row.
