@@ -83,6 +83,7 @@ pub(crate) struct WorkerPermits {
 #[derive(Debug)]
 struct Pool {
     state: Mutex<State>,
+    purpose: Purpose,
     permits: usize,
     max_started: usize,
     jobs: Arc<Jobs>,
@@ -134,7 +135,7 @@ impl WorkerPermits {
     /// Creates the permits for a node with this many processors and worker threads.
     pub(crate) fn new(processors: usize, workers: usize, account: &Account) -> Self {
         let jobs = Jobs::new(account.clone());
-        let pool = |max_started| {
+        let pool = |purpose, max_started| {
             Arc::new(Pool {
                 state: Mutex::new(State {
                     started: 0,
@@ -146,6 +147,7 @@ impl WorkerPermits {
                     waiting: VecDeque::new(),
                 }),
                 permits: processors.max(1) * PER_PROCESSOR,
+                purpose,
                 max_started,
                 jobs: Arc::clone(&jobs),
                 progress: AtomicU64::new(0),
@@ -153,9 +155,9 @@ impl WorkerPermits {
             })
         };
         Self {
-            reading: pool((workers * 5 / 8).max(2)),
-            writing: pool((workers / 8).max(2)),
-            preparing: pool((workers / 8).max(2)),
+            reading: pool(Purpose::Reading, (workers * 5 / 8).max(2)),
+            writing: pool(Purpose::Writing, (workers / 8).max(2)),
+            preparing: pool(Purpose::Preparing, (workers / 8).max(2)),
             long: AtomicUsize::new(0),
             last_long: Mutex::new(Instant::now()),
             is_inline_allowed: AtomicBool::new(true),
@@ -289,14 +291,16 @@ impl Pool {
     }
 
     fn may_start(&self, state: &State, is_alone: bool) -> bool {
-        if state.started == 0 {
+        let is_awaited = || self.jobs.count(Activity::AwaitsMemory) > 0;
+        // Even a single query would take the memory that a write is waiting for.
+        if state.started == 0 && !(self.purpose == Purpose::Reading && is_awaited()) {
             return true;
         }
         if state.held() >= self.permits || state.started >= self.max_started {
             return false;
         }
         let (account, stall) = (&self.jobs.account, state.changed.elapsed());
-        if is_alone || state.is_exclusive || self.jobs.count(Activity::AwaitsMemory) > 0 {
+        if is_alone || state.is_exclusive || state.started == 0 || is_awaited() {
             return stall >= LONG_STALL;
         }
         let window = usize::try_from(account.limit_bytes() / WINDOW_BYTES).unwrap_or(usize::MAX);

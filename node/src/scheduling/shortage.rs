@@ -2,7 +2,8 @@
 //!
 //! It waits, and no further query starts meanwhile. Two waiting statements may each hold what the other needs, so one of
 //! them gives up: a query that has returned nothing does so at once, and any other statement only when nothing else makes
-//! progress. Its session then [restarts](Job::should_restart) it, and it runs without other queries.
+//! progress. Its session then [restarts](Job::should_restart) it, and it runs without other queries. Writes do not wait
+//! for it, so a query may have to give way many times.
 //!
 //! A burst leaves memory in the allocator and in caches, which a measurement of the process counts as used. A statement
 //! that still does not fit when it is alone may count that residue as part of the account's reserve.
@@ -71,6 +72,7 @@ struct Waited {
     newest: Option<u64>,
     lowest_charged_bytes: Option<u64>,
     credits: u8,
+    gave_way: bool,
 }
 
 impl Jobs {
@@ -144,6 +146,11 @@ impl Job {
         self.had_company() && !self.has_output.load(Relaxed) && self.waited.lock().total < PATIENCE
     }
 
+    /// Whether the statement has failed at once in favor of another, which shows nothing about its own needs.
+    pub(crate) fn gave_way(&self) -> bool {
+        self.waited.lock().gave_way
+    }
+
     /// Decides on a charge that does not fit. Before it returns [`Remedy::Retry`], it calls `pause`.
     pub(super) fn remedy(&self, pause: impl FnOnce(Duration)) -> Remedy {
         let (account, waited) = (&self.jobs.account, &mut *self.waited.lock());
@@ -178,6 +185,7 @@ impl Job {
             return Remedy::Credit(used_bytes.saturating_sub(baseline_bytes));
         }
         if is_stuck || has_rival && self.gives_way.load(Relaxed) {
+            waited.gave_way = !is_stuck;
             // Under the lock, so that its rival does not give up as well.
             state.jobs.insert(self.number, Activity::Working);
             return Remedy::Refuse;

@@ -24,7 +24,8 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(2);
 pub(crate) const REOPEN_PAUSE: Duration = Duration::from_millis(5);
 /// New writes wait while more uncommitted bytes than this are in flight.
 pub(super) const MAX_BEHIND_BYTES: u64 = 64 << 20;
-/// How often a statement is restarted because others have taken its memory or its temporary space.
+/// How often a statement is restarted because others have taken its memory or its temporary space. Giving way to them does not count,
+/// and is limited by time.
 const MAX_RESTARTS: u8 = 2;
 
 const UNREAD: &str = "database is locked: all threads for queries wait for clients that do not read their results; \
@@ -38,7 +39,8 @@ pub(crate) enum Blocked {
     /// The statement may take long and has to wait for a [permit](crate::scheduling::permits).
     NeedsPermit(Purpose),
     /// The statement has lacked memory or temporary space beside others. It had no effect, and keeps its write lock.
-    NeedsRoom(Purpose),
+    /// The flag is set if it gave way to another statement.
+    NeedsRoom(Purpose, bool),
     /// A transient conflict.
     Retry,
     /// The checkpointer has suspended the snapshots of concurrent transactions for a moment.
@@ -110,6 +112,7 @@ pub(super) struct Attempts {
     observer: Option<Arc<Client>>,
     slice: Option<Slice>,
     restarts: u8,
+    first_restart: Option<Instant>,
     /// Set by the first pause.
     deadline: Option<Instant>,
 }
@@ -129,6 +132,7 @@ impl Attempts {
             observer: None,
             slice: None,
             restarts: 0,
+            first_restart: None,
             deadline: None,
         }
     }
@@ -145,7 +149,10 @@ impl Attempts {
             permit: self.permit.take(),
             observer: self.observer.clone(),
             slice: self.slice,
-            is_last_attempt: self.restarts >= MAX_RESTARTS,
+            is_last_attempt: self.restarts >= MAX_RESTARTS
+                || self
+                    .first_restart
+                    .is_some_and(|it| it.elapsed() >= PATIENCE),
             now: None,
         }
     }
@@ -179,8 +186,9 @@ impl Attempts {
                 }
             }
             Blocked::NeedsPermit(purpose) => self.queue(purpose, &around).await?,
-            Blocked::NeedsRoom(purpose) => {
-                self.restarts += 1;
+            Blocked::NeedsRoom(purpose, gave_way) => {
+                self.restarts += u8::from(!gave_way);
+                self.first_restart.get_or_insert_with(Instant::now);
                 self.queue(purpose, &around).await?;
             }
             Blocked::Retry => pause_until(deadline).await?,
@@ -209,7 +217,7 @@ impl Attempts {
         let reads = purpose == Purpose::Reading;
         self.permit = Some(tokio::select! {
             biased;
-            permit = around.places.queue(purpose, self.restarts > 0) => permit,
+            permit = around.places.queue(purpose, self.first_restart.is_some()) => permit,
             () = around.database.closed() => return Err(Failure::not_leader()),
             () = around.interrupts.requested(), if reads => return Err(Error::Interrupted.into()),
             () = around.places.blocked_by_clients(), if reads => return Err(Failure::new(ErrorCode::BUSY, UNREAD)),

@@ -136,7 +136,7 @@ async fn endless_statements_only_delay_others_on_a_small_node() {
 #[test]
 fn of_two_statements_that_wait_for_memory_one_gives_up() {
     let permits = unlimited(8);
-    let _started = permits.try_enter(Reading);
+    let started = permits.try_enter(Reading);
     let [write, query] = [(); 2].map(|()| permits.jobs().begin());
     query.give_way(true);
     assert!((0..1000).all(|_| query.remedy(drop) == Remedy::Retry));
@@ -145,11 +145,15 @@ fn of_two_statements_that_wait_for_memory_one_gives_up() {
         [write.remedy(drop), query.remedy(drop)],
         [Remedy::Retry, Remedy::Refuse]
     );
-    assert!(query.should_restart());
+    assert!(query.should_restart() && query.gave_way());
+    // The query does not start again while the write waits.
+    drop(started);
+    assert!(permits.try_enter(Reading).is_none());
     drop((write, query));
+    assert!(permits.try_enter(Reading).is_some());
     let alone = permits.jobs().begin();
     assert!((0..100).any(|_| alone.remedy(drop) == Remedy::Refuse));
-    assert!(!alone.should_restart());
+    assert!(!alone.should_restart() && !alone.gave_way());
 }
 
 #[tokio::test(start_paused = true)]

@@ -102,11 +102,13 @@ impl ClientSession {
         match mode {
             // A worker can wait for memory.
             ExecutionMode::Inline => Some(Blocked::NeedsWorker),
-            ExecutionMode::Blocking => self
-                .monitor
-                .working
-                .with_job(Job::should_restart)?
-                .then(|| Blocked::NeedsRoom(purpose(sql))),
+            ExecutionMode::Blocking => {
+                let restart = |job: &Job| {
+                    job.should_restart()
+                        .then(|| Blocked::NeedsRoom(purpose(sql), job.gave_way()))
+                };
+                self.monitor.working.with_job(restart)?
+            }
         }
     }
 

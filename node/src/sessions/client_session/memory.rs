@@ -122,7 +122,7 @@ impl ClientSession {
                 .is_crowded(self.database.sql.write_queue().waiting())
         };
         match blocked {
-            Some(Blocked::NeedsRoom(_)) => true,
+            Some(Blocked::NeedsRoom(..)) => true,
             Some(Blocked::NeedsWriteLock(_) | Blocked::NeedsPermit(_)) => {
                 program.plan.sql.len() > LONG_SQL_BYTES
                     && is_crowded()
