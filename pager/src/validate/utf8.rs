@@ -41,10 +41,17 @@ pub(super) fn check_row(
     table: &str,
     row: &Row<'_>,
 ) -> Result<(), Error> {
+    // Only the strings that are invalid, or continue in an overflow page.
     let mut texts = Vec::new();
+    let is_valid = |place: &Range<u64>| {
+        let range = usize::try_from(place.start).ok()?..usize::try_from(place.end).ok()?;
+        row.local
+            .get(range)
+            .map(|it| it.is_ascii() || str::from_utf8(it).is_ok())
+    };
     // The record was already validated.
     let _ = tree::columns(usage, row, |column, serial_type, place| {
-        if serial_type >= 13 && serial_type % 2 == 1 {
+        if serial_type >= 13 && serial_type % 2 == 1 && is_valid(&place) != Some(true) {
             texts.push((column, place));
         }
     })?;

@@ -23,8 +23,8 @@ pub(crate) const UNDO: &str = "ROLLBACK TO ferrolite_shell; RELEASE ferrolite_sh
 /// The statements that make a batch atomic.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BatchTransaction {
-    begin: &'static str,
-    end: &'static str,
+    pub(crate) begin: &'static str,
+    pub(crate) end: &'static str,
 }
 
 impl BatchTransaction {
@@ -101,9 +101,9 @@ impl InsertBatch {
 }
 
 /// Returns the `INSERT INTO t VALUES` prefix of a statement that inserts only constants.
-fn head(sql: &str) -> Option<&str> {
+pub(crate) fn head(sql: &str) -> Option<&str> {
     let begins = sql.get(.."INSERT INTO".len())?;
-    if !begins.eq_ignore_ascii_case("INSERT INTO") || classify(sql).returns_rows {
+    if !begins.eq_ignore_ascii_case("INSERT INTO") {
         return None;
     }
     let mut tokens = tokens(sql);
@@ -120,8 +120,8 @@ fn head(sql: &str) -> Option<&str> {
         TokenKind::Semicolon => true,
         TokenKind::Punctuation(sign) => b"(),.+-/*".contains(&sign),
     });
-    let has_end = sql.ends_with(';');
-    (is_constant && has_end).then(|| sql.get(..values.range.end))?
+    let head = sql.get(..values.range.end)?;
+    (is_constant && sql.ends_with(';') && !classify(head).returns_rows).then_some(head)
 }
 
 #[cfg(test)]

@@ -190,7 +190,7 @@ impl<R: BufRead> Records<R> {
         Ok(began)
     }
 
-    /// The fast path for a record that is completely buffered and has no quote or line break inside a quoted field.
+    /// The fast path for a record that is completely buffered and has no line break inside a quoted field.
     /// Returns `None` without consuming input for any other record.
     fn read_simple(&mut self, record: &mut Record) -> Option<()> {
         let Format {
@@ -198,15 +198,20 @@ impl<R: BufRead> Records<R> {
         } = self.format;
         let buffer = self.source.fill_buf().ok()?;
         let mut start = usize::from(self.after_return && buffer.first() == Some(&b'\n'));
+        let mut has_escapes = false;
         loop {
             let is_quoted = quotes && *buffer.get(start)? == b'"';
             let stop = if is_quoted { b'"' } else { separator };
             start += usize::from(is_quoted);
-            let rest = buffer.get(start..)?;
-            let mut end = start
-                + rest
-                    .iter()
-                    .position(|&byte| byte == stop || byte == b'\n' || byte == b'\r')?;
+            let mut end = start;
+            loop {
+                let mut rest = buffer.get(end..)?.iter();
+                end += rest.position(|&byte| byte == stop || byte == b'\n' || byte == b'\r')?;
+                if !is_quoted || buffer.get(end..end + 2)? != b"\"\"" {
+                    break;
+                }
+                (end, has_escapes) = (end + 2, true);
+            }
             let text = buffer.get(start..end)?;
             if is_quoted {
                 buffer.get(end).filter(|byte| **byte == b'"')?;
@@ -223,6 +228,9 @@ impl<R: BufRead> Records<R> {
             match *buffer.get(end)? {
                 byte @ (b'\r' | b'\n') => {
                     record.text.extend_from_slice(buffer.get(..end)?);
+                    if has_escapes {
+                        unescape(record);
+                    }
                     self.source.consume(start);
                     (self.line, self.after_return) = (self.line + 1, byte == b'\r');
                     return Some(());
@@ -248,6 +256,25 @@ pub(super) fn too_many_columns(file: &str, line: u64) -> Error {
     Error::input(format!(
         "{file} line {line}: more than {MAX_COLUMNS} columns"
     ))
+}
+
+/// Removes the second of each pair of quotes in the quoted fields. Commas fill the gaps, so the text remains valid UTF-8.
+fn unescape(record: &mut Record) {
+    for field in (record.fields.iter_mut()).filter(|it| it.field_type == FieldType::Quoted) {
+        let text = record
+            .text
+            .get_mut(field.start..field.end)
+            .unwrap_or_default();
+        let (mut read, mut written) = (0, 0);
+        while let Some(&byte) = text.get(read)
+            && let Some(place) = text.get_mut(written)
+        {
+            *place = byte;
+            (read, written) = (read + 1 + usize::from(byte == b'"'), written + 1);
+        }
+        text.get_mut(written..).unwrap_or_default().fill(b',');
+        field.end = field.start + written;
+    }
 }
 
 /// Counts line ends. `\r\n` counts as one.

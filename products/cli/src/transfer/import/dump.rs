@@ -1,5 +1,6 @@
 //! Import of an SQL dump. All of it runs in one transaction, whatever transactions the dump has itself.
 
+mod bound_rows;
 mod omissions;
 mod script;
 
@@ -216,11 +217,10 @@ impl Run<'_, '_> {
     /// Sends the batch. If it fails, its statements run one by one, which reveals the line.
     async fn flush(&mut self) -> Result<()> {
         let statements = self.batch.take();
-        let savepoint = BatchTransaction::new(true);
-        if let ([first, .., last], Some(sql)) =
-            (statements.as_slice(), savepoint.together(&statements))
+        if let [first, .., last] = statements.as_slice()
+            && let Some(sent) = self.send_together(&statements).await
         {
-            let Err(error) = self.transaction.execute(&sql, ()).await else {
+            let Err(error) = sent else {
                 return Ok(());
             };
             // Without the savepoint the transaction has ended, and further statements would commit.
@@ -238,6 +238,29 @@ impl Run<'_, '_> {
             self.send(statement).await?;
         }
         Ok(())
+    }
+
+    /// Runs the statements of a batch in a savepoint. Returns `None` if they cannot be merged.
+    async fn send_together(
+        &mut self,
+        statements: &[Statement],
+    ) -> Option<ferrolite_client::Result<()>> {
+        let savepoint = BatchTransaction::new(true);
+        let alone = |sql: &str| (sql.to_owned(), Vec::new());
+        let requests = match bound_rows::of(statements) {
+            Some(mut inserts) => {
+                inserts.insert(0, alone(savepoint.begin));
+                inserts.push(alone(savepoint.end));
+                inserts
+            }
+            None => vec![(savepoint.together(statements)?, Vec::new())],
+        };
+        for (sql, values) in requests {
+            if let Err(error) = self.transaction.execute(&sql, values).await {
+                return Some(Err(error));
+            }
+        }
+        Some(Ok(()))
     }
 
     async fn send(&mut self, statement: Statement) -> Result<()> {
