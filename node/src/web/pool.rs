@@ -11,6 +11,7 @@ use ferrolite_http::Permit;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::session::LastColumns;
 use crate::scheduling::erased::boxed;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::interrupts::{Interrupts, Observer};
@@ -26,6 +27,7 @@ pub(super) struct PooledSession {
     pub(super) interrupts: Arc<Interrupts>,
     /// The permit of its current or last client.
     pub(super) permit: Permit,
+    pub(super) last_columns: LastColumns,
 }
 
 /// See the [module](self).

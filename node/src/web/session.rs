@@ -1,13 +1,14 @@
 //! The implementation of [`ferrolite_http::Session`] on the session API.
 
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ferrolite_http::{
     AccessLevel, Column, Description, ExecSummary, Failure, Interrupter, Permit, ReadConsistency,
     ResultHeader, Rows, Session, Statement,
 };
+use ferrolite_sql::Columns;
 use ferrolite_sql_text::settings::ForeignKeyActions;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
@@ -138,6 +139,7 @@ impl WebSession {
             database,
             interrupts,
             permit: permit.clone(),
+            last_columns: LastColumns::default(),
         })
     }
 
@@ -205,19 +207,48 @@ impl Drop for WebSession {
     }
 }
 
-/// Converts a result header for the HTTP crate.
-fn head(head: &result_set::ResultHeader, explains: bool) -> ResultHeader {
-    let columns = head.columns.names.iter().zip(&head.columns.declared);
-    let columns = columns.zip(&head.columns.tables);
-    let columns = columns.map(|((name, declared), table)| Column {
-        name: name.clone(),
-        declared: declared.clone(),
-        table: table.clone(),
-    });
-    ResultHeader {
-        columns: columns.collect(),
-        is_readonly: head.only_reads,
-        is_explain: explains,
+/// The columns of a session's latest result, and their form for the HTTP crate. A repeated statement does not copy them again.
+#[derive(Default)]
+pub(super) struct LastColumns(Option<(Weak<Columns>, Arc<[Column]>)>);
+
+impl LastColumns {
+    /// An idle session keeps no longer description.
+    const MAX_BYTES: usize = 4 << 10;
+
+    /// Converts a result header for the HTTP crate.
+    fn head(&mut self, head: &result_set::ResultHeader, explains: bool) -> ResultHeader {
+        let columns = match &self.0 {
+            Some((known, columns)) if known.as_ptr() == Arc::as_ptr(&head.columns) => {
+                Arc::clone(columns)
+            }
+            _ => self.convert(&head.columns),
+        };
+        ResultHeader {
+            columns,
+            is_readonly: head.only_reads,
+            is_explain: explains,
+        }
+    }
+
+    fn convert(&mut self, source: &Arc<Columns>) -> Arc<[Column]> {
+        let mut bytes = 0;
+        let columns = source
+            .names
+            .iter()
+            .zip(&source.declared)
+            .zip(&source.tables);
+        let columns = columns.map(|((name, declared), table)| {
+            let texts = declared.iter().chain(table).chain([name]);
+            bytes += size_of::<Column>() + texts.map(String::len).sum::<usize>();
+            Column {
+                name: name.clone(),
+                declared: declared.clone(),
+                table: table.clone(),
+            }
+        });
+        let columns: Arc<[Column]> = columns.collect();
+        self.0 = (bytes <= Self::MAX_BYTES).then(|| (Arc::downgrade(source), Arc::clone(&columns)));
+        columns
     }
 }
 
@@ -225,13 +256,15 @@ fn head(head: &result_set::ResultHeader, explains: bool) -> ResultHeader {
 struct Reader<'r, R> {
     rows: &'r mut R,
     explains: bool,
+    last_columns: LastColumns,
     done: Option<result_set::ExecSummary>,
 }
 
 impl<R: Rows, F: RowFormat<Part = Part>> Client<F> for Reader<'_, R> {
     async fn take(&mut self, part: Part) -> Result<(), failure::Failure> {
         if let Some(found) = &part.head {
-            self.rows.begin(&head(found, self.explains));
+            self.rows
+                .begin(&self.last_columns.head(found, self.explains));
         }
         self.done = part.done;
         if part.values.is_empty() {
@@ -269,6 +302,9 @@ impl Session for WebSession {
         let mut reader = Reader {
             rows,
             explains: explains(rest),
+            last_columns: (self.kept.as_mut()).map_or_else(LastColumns::default, |it| {
+                std::mem::take(&mut it.last_columns)
+            }),
             done: None,
         };
         let text = Text::sql(Arc::clone(&sql), at);
@@ -300,6 +336,9 @@ impl Session for WebSession {
             session.skips_foreign_keys = false;
         }
         self.is_busy = false;
+        if let Some(kept) = &mut self.kept {
+            kept.last_columns = reader.last_columns;
+        }
         if let Err(failure) = ran {
             return Err(self.note(failure).await);
         }
@@ -333,7 +372,7 @@ impl Session for WebSession {
             Err(failure) => return Err(self.note(failure).await),
         };
         Ok(Description {
-            head: head(&found, explains(sql)),
+            head: LastColumns::default().head(&found, explains(sql)),
             next: has_tail(sql, end).then_some(end),
         })
     }

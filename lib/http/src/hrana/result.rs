@@ -15,10 +15,9 @@ fn value(out: &mut String, value: &Value) {
     match value.as_ref() {
         ValueRef::Null => out.push_str(r#"{"type":"null"}"#),
         ValueRef::Integer(integer) | ValueRef::UnixTime(integer) => {
-            json::number(
-                out,
-                format_args!(r#"{{"type":"integer","value":"{integer}"}}"#),
-            );
+            out.push_str(r#"{"type":"integer","value":""#);
+            ferrolite_sql_text::literal::push_integer(out, integer);
+            out.push_str(r#""}"#);
         }
         ValueRef::Boolean(truth) => self::value(out, &Value::Integer(truth.into())),
         ValueRef::Float(float) => {

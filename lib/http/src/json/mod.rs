@@ -7,6 +7,7 @@ use std::fmt::Write;
 
 use base64::Engine;
 use base64::engine::GeneralPurpose;
+use ferrolite_sql_text::literal;
 
 pub(crate) use self::long::Long;
 pub(crate) use self::reader::{Error, Quoted, Reader, Token, real};
@@ -48,7 +49,8 @@ fn escape(out: &mut String, text: &str) {
             Some('\n') => out.push_str("\\n"),
             Some('\r') => out.push_str("\\r"),
             Some('\t') => out.push_str("\\t"),
-            Some(c @ ('"' | '\\')) => out.extend(['\\', c]),
+            Some('"') => out.push_str("\\\""),
+            Some('\\') => out.push_str("\\\\"),
             Some(control) => number(out, format_args!("\\u{:04x}", u32::from(control))),
             None => {}
         }
@@ -83,8 +85,10 @@ pub(crate) fn float(out: &mut String, float: f64) {
     } else if size > EXACT_INTEGERS {
         let digits = format!("{float:e}");
         out.push_str(&digits.replace('e', "e+"));
-    } else {
+    } else if !literal::push_short_real(out, float) {
         number(out, float);
+    } else if out.ends_with(".0") {
+        out.truncate(out.len() - 2);
     }
 }
 

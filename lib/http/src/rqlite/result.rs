@@ -1,6 +1,7 @@
 //! Encodes the result of a statement in rqlite's JSON format: rows, or change counts.
 
 use std::collections::HashSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use ferrolite_wire::Value;
@@ -37,6 +38,8 @@ pub(super) struct ResultWriter<'o> {
     out: &'o mut Output,
     form: Form,
     columns: Vec<ColumnFormat>,
+    /// The names and types of all columns, in one allocation.
+    labels: String,
     /// The order of the columns in an associative row. Empty for other rows.
     order: Vec<usize>,
     shows_rows: bool,
@@ -45,11 +48,25 @@ pub(super) struct ResultWriter<'o> {
     is_settled: bool,
 }
 
+/// Room for the name and type of a column.
+const LABEL_BYTES: usize = 24;
+
+/// The ranges are in [`ResultWriter::labels`].
 struct ColumnFormat {
-    name: String,
+    name: Range<usize>,
     /// The declared type in lowercase, or empty.
-    declared: String,
+    declared: Range<usize>,
     format: ValueFormat,
+}
+
+fn label<'l>(labels: &'l str, range: &Range<usize>) -> &'l str {
+    labels.get(range.clone()).unwrap_or_default()
+}
+
+fn add_label<'p>(labels: &mut String, parts: impl IntoIterator<Item = &'p str>) -> Range<usize> {
+    let start = labels.len();
+    labels.extend(parts);
+    start..labels.len()
 }
 
 impl<'o> ResultWriter<'o> {
@@ -58,6 +75,7 @@ impl<'o> ResultWriter<'o> {
             out,
             form,
             columns: Vec::new(),
+            labels: String::new(),
             order: Vec::new(),
             shows_rows: false,
             has_rows: false,
@@ -73,12 +91,20 @@ impl<'o> ResultWriter<'o> {
         let out = self.out.text();
         out.push('{');
         let types = |out: &mut String, at: usize| {
-            let declared = self.columns.get(at).map_or("", |column| &*column.declared);
+            let declared = self
+                .columns
+                .get(at)
+                .map_or("", |column| label(&self.labels, &column.declared));
             let found = first.get(at).map_or("", type_of);
             json::text(out, if declared.is_empty() { found } else { declared });
         };
         let name = |out: &mut String, at: usize| {
-            json::text(out, self.columns.get(at).map_or("", |column| &*column.name));
+            json::text(
+                out,
+                self.columns
+                    .get(at)
+                    .map_or("", |column| label(&self.labels, &column.name)),
+            );
         };
         if self.form.associative {
             if !self.columns.is_empty() {
@@ -123,7 +149,7 @@ impl<'o> ResultWriter<'o> {
             };
             out.separate(nth);
             if form.associative {
-                json::text(out.text(), &column.name);
+                json::text(out.text(), label(&self.labels, &column.name));
                 out.push(":");
             }
             match column.format.long(value, form.bytes_as_array) {
@@ -194,41 +220,44 @@ impl Rows for ResultWriter<'_> {
             Kind::Query => true,
             Kind::Request => has_columns || head.is_readonly,
         };
+        let labels = &mut self.labels;
+        labels.clear();
+        labels.reserve(LABEL_BYTES * head.columns.len());
         let columns = head.columns.iter().map(|column| {
-            let table = column
-                .table
-                .as_deref()
-                .filter(|_| self.form.qualify_columns);
-            let declared = column
-                .declared
-                .as_deref()
-                .unwrap_or_default()
-                .to_lowercase();
+            let table = (column.table.as_deref()).filter(|_| self.form.qualify_columns);
+            let prefix = table.into_iter().flat_map(|table| [table, "."]);
+            let name = add_label(labels, prefix.chain([&*column.name]));
+            let declared = match column.declared.as_deref().unwrap_or_default() {
+                ascii if ascii.is_ascii() => add_label(labels, [ascii]),
+                other => add_label(labels, [&*other.to_lowercase()]),
+            };
+            if let Some(text) = labels.get_mut(declared.clone()) {
+                text.make_ascii_lowercase();
+            }
             ColumnFormat {
-                name: table.map_or_else(
-                    || column.name.clone(),
-                    |table| format!("{table}.{}", column.name),
-                ),
-                format: ValueFormat::of(&declared),
+                name,
+                format: ValueFormat::of(label(labels, &declared)),
                 declared,
             }
         });
         self.columns = columns.collect();
         if self.form.associative {
             // As Go encodes a map: sorted by name, and the last of equal names keeps it. The others get a suffix.
-            let mut taken =
-                HashSet::<String>::from_iter(self.columns.iter().map(|it| it.name.clone()));
-            let mut seen = HashSet::new();
+            let names = self
+                .columns
+                .iter()
+                .map(|it| label(labels, &it.name).to_owned());
+            let (mut taken, mut seen) = (HashSet::<String>::from_iter(names), HashSet::new());
             for (at, column) in self.columns.iter_mut().enumerate().rev() {
-                if !seen.insert(column.name.clone()) {
-                    let mut names = (at + 1..).map(|number| format!("{}:{number}", column.name));
-                    column.name = names
-                        .find(|it| taken.insert(it.clone()))
-                        .unwrap_or_default();
+                let name = label(labels, &column.name);
+                if !seen.insert(name.to_owned()) {
+                    let mut names = (at + 1..).map(|number| format!("{name}:{number}"));
+                    let free = names.find(|it| taken.insert(it.clone()));
+                    column.name = add_label(labels, free.as_deref());
                 }
             }
             let mut order: Vec<usize> = (0..self.columns.len()).collect();
-            order.sort_by_key(|at| self.columns.get(*at).map(|column| &column.name));
+            order.sort_by_key(|at| self.columns.get(*at).map(|it| label(labels, &it.name)));
             self.order = order;
         }
     }

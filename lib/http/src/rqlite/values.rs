@@ -3,6 +3,7 @@
 //! Unlike there, a value is converted only if the result still denotes it. Any other is sent as it is stored.
 
 use base64::engine::general_purpose::STANDARD;
+use ferrolite_sql_text::literal;
 use ferrolite_wire::{Value, ValueRef};
 
 use super::timestamps;
@@ -88,7 +89,9 @@ impl ValueFormat {
             ValueRef::Integer(truth @ (0 | 1)) if self == Self::Boolean => {
                 json::number(out, truth == 1)
             }
-            ValueRef::Integer(integer) | ValueRef::UnixTime(integer) => json::number(out, integer),
+            ValueRef::Integer(integer) | ValueRef::UnixTime(integer) => {
+                literal::push_integer(out, integer)
+            }
             ValueRef::Boolean(truth) => json::number(out, truth),
             ValueRef::Float(float) if self != Self::Real && float.fract() == 0.0 => {
                 json::number(out, format_args!("{float:?}"));
