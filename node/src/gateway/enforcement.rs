@@ -13,10 +13,11 @@ use ferrolite_users::{Level, schema};
 use ferrolite_wire::{ErrorCode, Request};
 use tokio::time::Instant;
 
+use super::Connection;
+use super::answer::Next;
 use super::heartbeats::Heartbeats;
 use super::inbox::{Inbox, Received};
 use super::watch::{Dependency, Watch};
-use super::{Connection, deletion};
 use crate::sessions::failure::Failure;
 use crate::users::{LOGIN_TIMEOUT, Need};
 
@@ -125,12 +126,13 @@ impl Connection {
     /// Executes an authorized request, unless access is revoked first.
     pub(super) async fn execute_until_revoked(
         &mut self,
-        request: Request,
+        next: Next,
+        database: Option<u64>,
         watch: &mut Watch,
     ) -> Result<(), Failure> {
-        let (database, commits) = (deletion::database_of(&request), commits(&request));
+        let commits = matches!(&next, Next::Start(request) if commits(request));
         let (name, level) = {
-            let execute = pin!(self.execute(request));
+            let execute = pin!(self.execute(next));
             tokio::select! {
                 // In this order a busy request cannot use up the task's budget before the watch is polled.
                 biased;

@@ -23,50 +23,66 @@ pub(super) enum GoTransaction {
     None,
     /// The last transaction began with the statement of `BeginTx`.
     Begun,
+    /// The COMMIT of such a transaction is running.
+    Committing,
     /// The last statement was a COMMIT that failed, and the transaction was rolled back.
     RolledBack,
 }
 
+/// The database and SQL of a request that runs a statement. Only EXEC_SQL can control a transaction for `database/sql`.
+fn statement_of(request: &Request) -> Option<(u64, &str)> {
+    match request {
+        Request::ExecSql { db, sql, .. } => Some((*db, sql)),
+        Request::Exec { .. } | Request::Query { .. } | Request::QuerySql { .. } => Some((0, "")),
+        _ => None,
+    }
+}
+
 impl Connection {
-    /// Examines a request before it is executed. Returns its database if it is the COMMIT of `database/sql`.
-    pub(super) async fn track_go_transaction(
-        &mut self,
-        request: &Request,
-    ) -> Result<Option<u64>, Failure> {
-        let Some(state) = self.go_transaction else {
-            return Ok(None);
+    /// Refuses a statement that would continue a transaction that was rolled back, and gives a ROLLBACK one to end.
+    pub(super) async fn resume_go_transaction(&mut self, request: &Request) -> Result<(), Failure> {
+        let (Some(GoTransaction::RolledBack), Some((db, sql))) =
+            (self.go_transaction, statement_of(request))
+        else {
+            return Ok(());
         };
-        let (db, sql) = match request {
-            Request::ExecSql { db, sql, .. } => (*db, sql.as_str()),
-            Request::Exec { .. } | Request::Query { .. } | Request::QuerySql { .. } => (0, ""),
-            _ => return Ok(None),
-        };
-        let control = Control::of(sql).map(|(control, _)| control);
-        self.go_transaction = Some(match control {
-            Some(Control::Begin) if sql == "BEGIN" => GoTransaction::Begun,
-            Some(Control::Begin | Control::Commit | Control::Rollback) => GoTransaction::None,
-            _ => state,
-        });
-        if state == GoTransaction::RolledBack && control != Some(Control::Begin) {
-            if control != Some(Control::Rollback) {
+        match Control::of(sql) {
+            Some((Control::Begin, _)) => Ok(()),
+            Some((Control::Rollback, _)) => Box::pin(self.run_for_go(db, "BEGIN")).await,
+            _ => {
                 let message = "the transaction was rolled back when its commit failed";
-                return Err(Failure::new(ErrorCode::NOTFOUND, message).closing());
+                Err(Failure::new(ErrorCode::NOTFOUND, message).closing())
             }
-            Box::pin(self.run_for_go(db, "BEGIN")).await?;
         }
-        Ok((state == GoTransaction::Begun && sql == "COMMIT").then_some(db))
     }
 
-    /// Rolls back the transaction if the failure of its COMMIT has left it open.
-    pub(super) async fn end_go_transaction(
-        &mut self,
-        db: u64,
-        failure: &Failure,
-    ) -> Result<(), Failure> {
-        if failure.code.is_constraint() && self.database(db)?.in_transaction() {
-            self.run_for_go(db, "ROLLBACK").await?;
-            self.go_transaction = Some(GoTransaction::RolledBack);
+    /// Examines a request before it is executed.
+    pub(super) fn track_go_transaction(&mut self, request: &Request) {
+        let (Some(state), Some((_, sql))) = (&mut self.go_transaction, statement_of(request))
+        else {
+            return;
+        };
+        *state = match Control::of(sql).map(|(control, _)| control) {
+            _ if sql == "BEGIN" => GoTransaction::Begun,
+            _ if sql == "COMMIT" && *state == GoTransaction::Begun => GoTransaction::Committing,
+            Some(Control::Begin | Control::Commit | Control::Rollback) => GoTransaction::None,
+            _ => *state,
+        };
+    }
+
+    /// Follows a request. Returns whether it was a COMMIT of `database/sql` whose failure has left the transaction open.
+    pub(super) fn leave_go_commit(&mut self, db: u64, failure: Option<&Failure>) -> bool {
+        if self.go_transaction != Some(GoTransaction::Committing) {
+            return false;
         }
+        self.go_transaction = Some(GoTransaction::None);
+        failure.is_some_and(|it| it.code.is_constraint())
+            && self.database(db).is_ok_and(|it| it.in_transaction())
+    }
+
+    pub(super) async fn roll_back_for_go(&mut self, db: u64) -> Result<(), Failure> {
+        self.run_for_go(db, "ROLLBACK").await?;
+        self.go_transaction = Some(GoTransaction::RolledBack);
         Ok(())
     }
 

@@ -10,10 +10,12 @@
 //! Each request is authorized against the client's [`Access`] before it runs, and rights are [enforced](enforcement)
 //! from then on.
 //!
+//! [`answer`] has the steps of every request, and [`statements`] those of a single statement.
 //! [`sessions`](crate::sessions) runs the SQL and [`rows`] or [`run`] encodes its results. [`admin`] handles cluster requests, and
 //! [`export`] and [`import`] transfer whole databases.
 
 mod admin;
+mod answer;
 mod chain;
 mod changes;
 mod deletion;
@@ -34,6 +36,7 @@ pub(crate) mod rows;
 mod run;
 mod settings;
 mod shutdown_notice;
+mod statements;
 mod succession;
 mod surplus_parameters;
 mod trust;
@@ -49,10 +52,9 @@ use std::time::Duration;
 use bytes::BytesMut;
 use ferrolite_memory::Purpose;
 use ferrolite_socket::{MemoryStream, Socket, Transport};
-use ferrolite_users::schema;
 use ferrolite_wire::outcome::{Horizon, Ticket};
 use ferrolite_wire::state_report::OPEN_FLAGS;
-use ferrolite_wire::{COUNTED_TEXT_FLAGS, ErrorCode, Request, Response, Value, Version, heartbeat};
+use ferrolite_wire::{COUNTED_TEXT_FLAGS, ErrorCode, Request, Response, Version, heartbeat};
 use tokio::time::Instant;
 
 pub(crate) use self::admin::{consensus_role, node_infos};
@@ -61,21 +63,16 @@ use self::go_transactions::GoTransaction;
 pub(crate) use self::heartbeats::HeartbeatSenders;
 use self::idle_timeouts::Silence;
 use self::import::{Import, ImportPreparation};
-use self::inbox::{Inbox, Received};
+use self::inbox::Inbox;
 use self::output::Output;
 use self::polling::Activity;
-use self::request_memory::Message;
-use self::rows::Messages;
 use self::shutdown_notice::ShutdownNotice;
-use self::watch::Watch;
 use crate::context::Context;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions, wait_until_serving};
-use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
 use crate::sessions::functions::SessionFunctions;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
-use crate::sessions::text::{Text, has_tail};
 use crate::users::{Access, Caller};
 
 /// What a connection of any protocol is charged for its task, buffers and TLS state.
@@ -156,7 +153,8 @@ async fn serve_connection(
         connection.out.set_followed(inbox.has_more());
         let deferred_until = connection.out.deferred_until();
         let answered = {
-            let mut answer = pin!(connection.answer(message, &mut watch));
+            let answer = connection.start_answer(message, &watch);
+            let mut answer = pin!(connection.finish_answer(answer, &mut watch));
             // Most requests need no wait, and then none of the following.
             match poll_fn(|context| Poll::Ready(answer.as_mut().poll(context))).await {
                 Poll::Ready(answered) => answered,
@@ -211,7 +209,8 @@ pub(crate) async fn turn_away(
         let Ok(Some(message)) = tokio::time::timeout(REJECTED_IDLE_TIMEOUT, next).await else {
             break;
         };
-        if let Err(reason) = connection.answer(message, &mut watch).await {
+        let answer = connection.start_answer(message, &watch);
+        if let Err(reason) = connection.finish_answer(answer, &mut watch).await {
             log::debug!(reason:%; "rejected a client");
             break;
         }
@@ -303,155 +302,7 @@ impl Connection {
         (connection, inbox)
     }
 
-    /// Handles one message. An error is the reason to close the connection.
-    async fn answer(&mut self, message: Received, watch: &mut Watch) -> Result<(), String> {
-        self.out.begin();
-        self.has_committed = false;
-        self.ticket = message.as_ref().ok().and_then(|it| it.ticket);
-        let is_interrupt = matches!(&message, Ok(it) if it.header.kind == Request::INTERRUPT);
-        let (request, charge) = match message.and_then(Message::decode) {
-            Ok((request, charge)) => (Ok(request), charge),
-            Err(failure) => (Err(failure), None),
-        };
-        let Some(request) = self.enter_chain(request) else {
-            return self.out.end().await.map_err(|error| error.to_string());
-        };
-        if is_interrupt && request.is_err() {
-            self.interrupts.answered();
-        }
-        let is_query = matches!(
-            request,
-            Ok(Request::Query { .. } | Request::QuerySql { .. } | Request::Run { .. })
-        );
-        self.activity.note_request(&self.context.requests, is_query);
-        let database = request.as_ref().ok().and_then(deletion::database_of);
-        // Statements are frequent, and do not change what the connection depends on.
-        let is_statement = database.is_some() || matches!(request, Ok(Request::Finalize { .. }));
-        let answered = match request {
-            Ok(request) => self.handle(request, watch).await,
-            Err(failure) => Err(failure),
-        };
-        drop(charge);
-        if self.ticket.take().is_some() {
-            for database in &mut self.databases {
-                database.end_tracking();
-            }
-        }
-        if database.is_some_and(|db| {
-            self.database(db)
-                .is_ok_and(|it| it.name == schema::DATABASE)
-        }) {
-            Box::pin(self.note_users(database)).await;
-        }
-        let mut end = None;
-        if let Err(failure) = self.leave_chain(database, answered) {
-            let failure = self.explain(database, failure);
-            if self.closes_silently {
-                return Err(failure.message);
-            }
-            if let Err(error) = self.respond(&failure.response()) {
-                return Err(error.message);
-            }
-            if failure.close {
-                self.out.set_followed(false);
-                end = Some(failure);
-            }
-        }
-        {
-            // Pinned first, because `select!` would copy the future.
-            let flushed = pin!(self.out.end());
-            tokio::select! {
-                biased;
-                flushed = flushed => flushed.map_err(|error| error.to_string())?,
-                () = watch.fires() => return Err("the client is not authorized and is not reading responses".to_owned()),
-            }
-        }
-        let Some(failure) = end else {
-            if !is_statement {
-                *watch = self.watch(None);
-            }
-            return Ok(());
-        };
-        if failure.code == ErrorCode::AUTH {
-            self.abandon();
-            // The rest of a refused request may still be arriving.
-            Box::pin(self.out.part())
-                .await
-                .map_err(|error| error.to_string())?;
-        }
-        Err(failure.message)
-    }
-
-    /// Authorizes a request and executes it.
-    async fn handle(&mut self, request: Request, watch: &mut Watch) -> Result<(), Failure> {
-        if let Some(reason) = &self.rejection
-            && needs_database(&request)
-        {
-            return Err(Failure::new(ErrorCode::CANTOPEN, reason.clone()).closing());
-        }
-        if self.access.may_have_changed() {
-            Box::pin(self.reassess(watch)).await;
-        }
-        if let Some(failure) = self.revoked.take() {
-            return Err(failure);
-        }
-        self.allow(&request).await?;
-        if deletion::database_of(&request).is_none()
-            && let Some(dependency) = self.dependency_of(&request).await?
-        {
-            *watch = self.watch(Some(dependency));
-        }
-        if let (Some(ticket), Some(db)) = (self.ticket, deletion::database_of(&request)) {
-            self.database(db)?.track(ticket)?;
-        }
-        self.execute_until_revoked(request, watch).await
-    }
-
-    async fn execute(&mut self, request: Request) -> Result<(), Failure> {
-        let commit = self.track_go_transaction(&request).await?;
-        let result = self.execute_request(request).await;
-        if let (Some(db), Err(failure)) = (commit, &result) {
-            Box::pin(self.end_go_transaction(db, failure)).await?;
-        }
-        result
-    }
-
-    async fn execute_request(&mut self, mut request: Request) -> Result<(), Failure> {
-        // Only dqlite's clients depend on this, and none of them requests reports.
-        if self.context.options.dqlite_parameters && !self.reports_state {
-            self.drop_surplus_values(&mut request)?;
-        }
-        let response = match request {
-            Request::Exec { db, stmt, params } => {
-                let (effect, _) = self
-                    .database(db.into())?
-                    .exec(Text::Prepared(stmt), params)
-                    .await?;
-                result(effect)
-            }
-            Request::ExecSql { db, sql, params } => {
-                let database = find(&mut self.databases, db)?;
-                let script = database.exec_script(sql.into(), params, &mut self.has_committed);
-                result(script.await?)
-            }
-            Request::Query { db, stmt, params } => {
-                return self.query(db.into(), Text::Prepared(stmt), params).await;
-            }
-            Request::QuerySql { db, sql, params } => {
-                return self.query(db, Text::sql(sql, 0), params).await;
-            }
-            Request::Run {
-                db,
-                sql,
-                runs,
-                params,
-            } => return self.run(db, sql, runs, params).await,
-            other => return Box::pin(self.execute_other(other)).await,
-        };
-        self.respond(&response)
-    }
-
-    /// Executes a request that runs no statement.
+    /// Executes a request that runs no [statement](statements).
     async fn execute_other(&mut self, request: Request) -> Result<(), Failure> {
         let response = match request {
             Request::Open { name, flags, vfs } => {
@@ -460,11 +311,6 @@ impl Connection {
                     self.go_transaction.get_or_insert(GoTransaction::None);
                 }
                 self.open(&name, flags, &vfs).await?
-            }
-            Request::Prepare { db, sql, with_tail } => self.prepare(db, sql, with_tail).await?,
-            Request::Finalize { db, stmt } => {
-                self.database(db.into())?.statements()?.finalize(stmt)?;
-                Response::Empty
             }
             Request::Interrupt { .. } => {
                 self.interrupts.answered();
@@ -575,40 +421,6 @@ impl Connection {
         self.databases.push(database);
         Ok(Response::Database { id })
     }
-
-    async fn prepare(
-        &mut self,
-        db: u64,
-        sql: String,
-        with_tail: bool,
-    ) -> Result<Response, Failure> {
-        let database = self.database(db)?;
-        let sql = Arc::<str>::from(sql);
-        let (id, params, tail) = database.prepare(Arc::clone(&sql)).await?;
-        if !with_tail && has_tail(&sql, tail) {
-            database.statements()?.finalize(id)?;
-            return Err(Failure::new(ErrorCode::ERROR, "nonempty statement tail"));
-        }
-        Ok(Response::Statement {
-            db: u32::try_from(db).unwrap_or(u32::MAX),
-            id,
-            params,
-            tail_bytes: with_tail.then_some(tail as u64),
-        })
-    }
-
-    async fn query(&mut self, db: u64, text: Text, params: Vec<Value>) -> Result<(), Failure> {
-        self.report_horizon();
-        let database = find(&mut self.databases, db)?;
-        database.expect_alone(&text).await?;
-        database
-            .query::<Messages>(text, params, &mut self.out)
-            .await
-            .map_err(|failure| match self.context.options.dqlite_parameters {
-                true => surplus_parameters::query_failure(failure),
-                false => failure,
-            })
-    }
 }
 
 /// The open database with the ID `db`.
@@ -620,24 +432,4 @@ fn find(databases: &mut [ClientDatabase], db: u64) -> Result<&mut ClientDatabase
             // This code makes go-dqlite use another connection.
             Failure::new(ErrorCode::NOTFOUND, "no database opened with that id")
         })
-}
-
-fn needs_database(request: &Request) -> bool {
-    matches!(
-        request,
-        Request::Open { .. }
-            | Request::Dump { .. }
-            | Request::Import { .. }
-            | Request::Export { .. }
-            | Request::Changes { .. }
-            | Request::Watch { .. }
-    )
-}
-
-fn result(effect: Effect) -> Response {
-    Response::Result {
-        // A rowid is signed; the protocol carries its 64 bits as they are.
-        last_insert_id: u64::from_le_bytes(effect.last_insert_id.to_le_bytes()),
-        rows_affected: u64::try_from(effect.rows_affected).unwrap_or(0),
-    }
 }

@@ -196,6 +196,16 @@ impl Output {
 }
 
 impl Output {
+    /// Appends a batch of rows, if the buffer stays small.
+    pub(super) fn try_send(&mut self, batch: &[u8]) -> bool {
+        self.has_rows = true;
+        let fits = self.buffer.len() + batch.len() <= UNCHARGED_BYTES;
+        if fits {
+            self.buffer.extend_from_slice(batch);
+        }
+        fits
+    }
+
     async fn send_large(&mut self, batch: Bytes) -> Result<(), Failure> {
         // Without memory for the buffer, a result is only slower.
         let is_buffered =
@@ -215,12 +225,10 @@ impl Output {
 
 impl BatchSink for Output {
     async fn send(&mut self, batch: Bytes) -> Result<(), Failure> {
-        self.has_rows = true;
-        if self.buffer.len() + batch.len() > UNCHARGED_BYTES {
-            return Box::pin(self.send_large(batch)).await;
+        match self.try_send(&batch) {
+            true => Ok(()),
+            false => Box::pin(self.send_large(batch)).await,
         }
-        self.buffer.extend_from_slice(&batch);
-        Ok(())
     }
 
     async fn send_pieces(&mut self, mut pieces: mpsc::Receiver<Bytes>) -> Result<(), Failure> {

@@ -3,12 +3,16 @@
 use ferrolite_wire::run::{Column, ResultPart, Summary};
 use ferrolite_wire::{Response, Value};
 
+use super::answer::Next;
 use super::output::Output;
 use super::rows::{BatchSink, UNCHARGED_BYTES};
+use super::statements::Waiting;
 use super::{Connection, find};
+use crate::sessions::client_database::{ClientDatabase, Started};
 use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
 use crate::sessions::functions::{self, SessionFunctions};
+use crate::sessions::params::Params;
 use crate::sessions::result_set::{Part, ResultHeader, ResultSet};
 use crate::sessions::streaming::{Client, RowFormat};
 use crate::sessions::text::Text;
@@ -30,47 +34,78 @@ impl Client<ResultSet> for Parts<'_> {
 }
 
 impl Connection {
+    /// Executes a RUN that needs more than one statement does.
     pub(super) async fn run(
         &mut self,
         db: u64,
         sql: String,
         runs: u64,
         params: Vec<Value>,
-    ) -> Result<(), Failure> {
-        let database = find(&mut self.databases, db)?;
-        if let Some((declaration, is_for_others)) = functions::declaration(&sql) {
+    ) -> Result<Next, Failure> {
+        self.database(db)?;
+        let part = if let Some((declaration, is_for_others)) = functions::declaration(&sql) {
             if !(is_for_others && self.is_embedded) {
                 let (handle, relay) = (&self.context.handle, self.context.relay.as_ref());
                 let of_node = handle.store.functions();
                 self.functions = Some(SessionFunctions::declared(declaration, &of_node, relay)?);
             }
-            return self.respond(&Response::Part(
-                ResultPart::without_rows(Summary::default()),
-            ));
-        }
+            ResultPart::without_rows(Summary::default())
+        } else {
+            let (database, text) = (self.database_for_run(db)?, Text::sql(sql, 0));
+            database.expect_alone(&text).await?;
+            match runs {
+                0 => {
+                    let (head, _) = database.describe(&text).await?;
+                    let mut part = ResultPart::without_rows(Summary::default());
+                    part.columns = Some(columns(&head));
+                    part
+                }
+                1 => return self.start_run(db, text, params),
+                _ => {
+                    let database = find(&mut self.databases, db)?;
+                    let repeated = database.exec_many(text, runs, params, &mut self.has_committed);
+                    ResultPart::without_rows(summary(Box::pin(repeated).await?))
+                }
+            }
+        };
+        self.respond(&Response::Part(part)).map(|()| Next::Done)
+    }
+
+    /// The open database with this ID, which gets the client's current functions.
+    fn database_for_run(&mut self, db: u64) -> Result<&mut ClientDatabase, Failure> {
+        let database = find(&mut self.databases, db)?;
         if let Some(functions) = &self.functions {
             database.set_functions(functions.current());
         }
-        let text = Text::sql(sql, 0);
-        database.expect_alone(&text).await?;
-        if runs == 0 {
-            let (head, _) = Box::pin(database.describe(&text)).await?;
-            let mut part = ResultPart::without_rows(Summary::default());
-            part.columns = Some(columns(&head));
-            return self.respond(&Response::Part(part));
+        Ok(database)
+    }
+
+    pub(super) fn start_run(
+        &mut self,
+        db: u64,
+        text: Text,
+        params: Vec<Value>,
+    ) -> Result<Next, Failure> {
+        match (self.database_for_run(db)?).start::<ResultSet>(text, Params::new(params))? {
+            Started::Done(mut part) => {
+                let response = Response::Part(take_content(&mut part));
+                self.respond(&response).map(|()| Next::Done)
+            }
+            started => Ok(Next::Wait(Waiting::Run(db, started))),
         }
-        if runs > 1 {
-            let repeated = database.exec_many(text, runs, params, &mut self.has_committed);
-            let summary = summary(Box::pin(repeated).await?);
-            return self.respond(&Response::Part(ResultPart::without_rows(summary)));
-        }
+    }
+
+    pub(super) async fn finish_run(
+        &mut self,
+        db: u64,
+        started: Started<ResultSet>,
+    ) -> Result<(), Failure> {
         let mut parts = Parts {
             out: &mut self.out,
             last: None,
         };
-        database
-            .query::<ResultSet>(text, params, &mut parts)
-            .await?;
+        let database = find(&mut self.databases, db)?;
+        database.finish(started, &mut parts).await?;
         let mut last = parts.last.ok_or_else(Failure::engine_failed)?;
         if ResultSet::bytes(&last) <= UNCHARGED_BYTES {
             return self.respond(&Response::Part(take_content(&mut last)));

@@ -102,6 +102,17 @@ impl Watch {
         }
     }
 
+    /// Whether nothing can have been revoked since the watch was last polled.
+    pub(super) fn is_quiet(&self) -> bool {
+        match &self.revocation {
+            Event::Never => true,
+            Event::Awaited { relay, .. } => {
+                (relay.as_ref()).is_some_and(|it| !it.is_woken.load(Ordering::Acquire))
+            }
+            Event::Happened(_) => false,
+        }
+    }
+
     /// Waits until a dependency is revoked, and returns it.
     pub(super) fn revoked(&mut self) -> impl Future<Output = Dependency> {
         poll_fn(|context| self.revocation.poll(context))

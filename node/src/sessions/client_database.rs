@@ -51,6 +51,7 @@ use ferrolite_wire::{ErrorCode, outcome};
 pub(crate) use self::open::{Create, OpenOptions, require_database, wait_until_serving};
 pub(super) use self::placeholder::UNUSED_LOG_BYTES;
 pub(super) use self::retry::{Attempt, Source};
+pub(crate) use self::run::Started;
 use super::client_session::ClientSession;
 use super::failure::Failure;
 use super::interrupts::Interrupts;

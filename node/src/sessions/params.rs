@@ -35,7 +35,7 @@ pub(crate) enum Params {
 }
 
 impl Params {
-    pub(super) fn new(values: Vec<Value>) -> Self {
+    pub(crate) fn new(values: Vec<Value>) -> Self {
         if content_bytes(&values) > LARGE_BYTES {
             Self::Large(Mutex::new(Some(values)))
         } else {

@@ -77,6 +77,11 @@ pub(crate) fn has_tail(sql: &str, tail: usize) -> bool {
     has_statement(sql.get(tail..).unwrap_or_default())
 }
 
+/// Whether `sql` certainly has exactly one statement.
+pub(crate) fn is_single(sql: &str) -> bool {
+    has_statement(sql) && !may_have_tail(sql)
+}
+
 /// Whether a second statement may follow the first, judged without parsing.
 pub(crate) fn may_have_tail(sql: &str) -> bool {
     // The semicolon may also be inside a trigger.

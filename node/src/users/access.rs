@@ -176,11 +176,16 @@ impl Access {
         self.subject.name().await
     }
 
+    /// Whether [`may_have_changed`](Self::may_have_changed) would return false.
+    pub(crate) fn is_current(&self) -> bool {
+        !(self.applied.has_changed().unwrap_or(false)
+            || self.loaded.has_changed().unwrap_or(false)
+            || self.expiry.is_some_and(|expiry| expiry <= super::now()))
+    }
+
     /// Whether the client's rights may have changed since the last call.
     pub(crate) fn may_have_changed(&mut self) -> bool {
-        let has_changed = self.applied.has_changed().unwrap_or(false)
-            || self.loaded.has_changed().unwrap_or(false)
-            || self.expiry.is_some_and(|expiry| expiry <= super::now());
+        let has_changed = !self.is_current();
         if has_changed {
             self.applied.mark_unchanged();
             self.loaded.mark_unchanged();

@@ -53,15 +53,10 @@ impl ClientDatabase {
 
     /// Fails if another statement follows the first one of `text`.
     pub(crate) async fn expect_alone(&mut self, text: &Text) -> Result<(), Failure> {
-        match text {
-            Text::Sql { sql, at } if may_have_tail(sql.get(*at..).unwrap_or_default()) => {
-                Box::pin(self.expect_no_tail(text, sql)).await
-            }
-            _ => Ok(()),
-        }
-    }
-
-    async fn expect_no_tail(&mut self, text: &Text, sql: &str) -> Result<(), Failure> {
+        let sql = match text {
+            Text::Sql { sql, at } if may_have_tail(sql.get(*at..).unwrap_or_default()) => sql,
+            _ => return Ok(()),
+        };
         let tail = match Setting::read(sql)? {
             Some((_, tail)) => tail,
             None => self.describe(text).await?.1,

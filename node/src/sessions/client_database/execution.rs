@@ -182,17 +182,25 @@ impl ClientDatabase {
         confirmation: &mut Confirmation,
         client: &mut impl Client<F>,
     ) -> Result<(), Failure> {
-        let is_released = match (&ended.result, ended.ending) {
-            // An acknowledgement shows no data and is provisional until the transaction ends, so it need not wait.
-            (Ok(parts), _) if self.in_transaction() && !parts.iter().any(F::shows) => true,
-            (Ok(_), Ending::Settled(wait)) => self.release_if_met(wait, confirmation),
-            _ => false,
-        };
-        let parts = match is_released {
-            true => ended.result?,
-            false => Box::pin(self.release(ended, confirmation)).await?,
+        let parts = match &ended.result {
+            Ok(parts) if self.release_at_once::<F>(parts, ended.ending, confirmation) => {
+                ended.result?
+            }
+            _ => self.release(ended, confirmation).await?,
         };
         self.send(parts, client).await
+    }
+
+    /// Returns whether the result of a successful statement may be sent without waiting, and records that.
+    pub(super) fn release_at_once<F: RowFormat>(
+        &mut self,
+        parts: &Parts<F::Part>,
+        ending: Ending,
+        confirmation: &Confirmation,
+    ) -> bool {
+        // An acknowledgement shows no data and is provisional until the transaction ends, so it need not wait.
+        self.in_transaction() && !parts.iter().any(F::shows)
+            || matches!(ending, Ending::Settled(wait) if self.release_if_met(wait, confirmation))
     }
 
     async fn send<F: RowFormat>(

@@ -2,9 +2,9 @@
 //!
 //! Front ends differ only in their [`RowFormat`].
 //!
-//! A small statement that has a plan [runs at once](ClientDatabase::run_at_once), in one synchronous call. Only a statement that has to
-//! wait for something enters the futures of the [loop](ClientDatabase::run_patiently). They are boxed, here and in the callers, because
-//! a future is as large as its largest branch, and is copied at each level of nesting.
+//! Every statement [starts](ClientDatabase::start) in one synchronous call, and a small one that has a plan usually ends there. Only a
+//! statement that has to wait for something enters the futures that [finish](ClientDatabase::finish) it. The rare ones are boxed, because
+//! a future is as large as its largest branch.
 
 use std::sync::Arc;
 
@@ -23,6 +23,24 @@ use crate::sessions::route::Route;
 use crate::sessions::staleness;
 use crate::sessions::streaming::{Client, RowFormat};
 use crate::sessions::text::{Original, Text};
+
+/// A larger result may have to wait for its client.
+const SMALL_RESULT_BYTES: usize = 8 << 10;
+
+/// How far a statement has got without waiting.
+pub(crate) enum Started<F: RowFormat> {
+    /// This is its whole result, which is small and may be sent.
+    Done(F::Part),
+    Waits(Box<Unfinished<F>>),
+}
+
+/// A statement that has to wait.
+pub(crate) struct Unfinished<F: RowFormat> {
+    call: Call,
+    /// The statement that BEGIN CONCURRENT has replaced.
+    original: Option<Original>,
+    first: Option<(StatementStart, Progress, RunResult<Parts<F::Part>>)>,
+}
 
 impl ClientDatabase {
     /// Runs a statement and discards its rows. Returns its effect and the offset after it.
@@ -56,44 +74,98 @@ impl ClientDatabase {
 
     async fn execute<F: RowFormat>(
         &mut self,
-        mut text: Text,
+        text: Text,
         params: Params,
         client: &mut impl Client<F>,
     ) -> Result<(), Failure> {
-        let mut delivery = Delivery {
-            client,
-            has_output: false,
-            original: None,
-        };
+        let started = self.start(text, params)?;
+        self.finish(started, client).await
+    }
+
+    /// Runs a statement as far as that needs no wait. Unless it is done, the caller must [finish](Self::finish) it.
+    pub(crate) fn start<F: RowFormat>(
+        &mut self,
+        mut text: Text,
+        params: Params,
+    ) -> Result<Started<F>, Failure> {
         if let Some(tracked) = &self.tracked {
             tracked.begin_statement(significant_bytes(self.sql_of(&text)));
         }
-        if self.concurrency != Concurrency::Off {
-            delivery.original = self.convert_begin(&mut text);
-        }
+        let original = match self.concurrency {
+            Concurrency::Off => None,
+            _ => self.convert_begin(&mut text),
+        };
         let mut call = Call {
             plan: self.find(&mut text),
             text,
             params: Arc::new(params),
         };
+        let waits = |call, first| {
+            Ok(Started::Waits(Box::new(Unfinished {
+                call,
+                original,
+                first,
+            })))
+        };
         let Some((start, mut progress)) = self.begin_at_once::<F>(&call)? else {
-            return Box::pin(self.run_patiently(&mut call, &mut delivery)).await;
+            return waits(call, None);
         };
         let done = match self.run_at_once::<F>(&mut call, &mut progress, start.at) {
+            Ok(Ok(Ended {
+                result: Ok(parts),
+                ending,
+                next_slice: None,
+            })) if parts.earlier.is_empty()
+                && F::bytes(&parts.last) <= SMALL_RESULT_BYTES
+                && !self.has_attachments()
+                && self.release_at_once::<F>(&parts, ending, &progress.confirmation) =>
+            {
+                Ok(parts.last)
+            }
+            Ok(ran) => return waits(call, Some((start, progress, ran))),
             Err(failure) => Err(failure),
-            Ok(Ok(
+        };
+        self.record_end(&start, call.plan.as_deref(), done.as_ref().err());
+        let mut part = done?;
+        original
+            .into_iter()
+            .for_each(|it| F::restate(&mut part, it));
+        Ok(Started::Done(part))
+    }
+
+    /// Completes a statement, and streams its result to `client`.
+    pub(crate) async fn finish<F: RowFormat>(
+        &mut self,
+        started: Started<F>,
+        client: &mut impl Client<F>,
+    ) -> Result<(), Failure> {
+        let mut unfinished = match started {
+            Started::Done(part) => return client.take(part).await,
+            Started::Waits(unfinished) => unfinished,
+        };
+        let mut delivery = Delivery {
+            client,
+            has_output: false,
+            original: unfinished.original,
+        };
+        let call = &mut unfinished.call;
+        let Some((start, mut progress, ran)) = unfinished.first.take() else {
+            return Box::pin(self.run_patiently(call, &mut delivery)).await;
+        };
+        let done = match ran {
+            Ok(
                 ended @ Ended {
                     result: Ok(_),
                     next_slice: None,
                     ..
                 },
-            )) if !self.has_attachments() => {
+            ) if !self.has_attachments() => {
                 self.deliver(ended, &mut progress.confirmation, &mut delivery)
                     .await
             }
-            Ok(ran) => {
+            ran => {
                 let first = Some((progress, ran));
-                Box::pin(self.run_with_retries(&mut call, &start, first, &mut delivery)).await
+                Box::pin(self.run_with_retries(call, &start, first, &mut delivery)).await
             }
         };
         self.record_end(&start, call.plan.as_deref(), done.as_ref().err());

@@ -10,7 +10,6 @@ use super::ClientDatabase;
 use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
 use crate::sessions::staleness::Setting;
-use crate::sessions::streaming::ExecSummary;
 use crate::sessions::text::{Text, has_statement, may_have_tail};
 
 impl ClientDatabase {
@@ -26,21 +25,6 @@ impl ClientDatabase {
     /// Like [`exec_text`](Self::exec_text). Sets `has_committed` once a statement has succeeded outside a transaction, or has
     /// ended one.
     pub(crate) async fn exec_script(
-        &mut self,
-        sql: Arc<str>,
-        params: Vec<Value>,
-        has_committed: &mut bool,
-    ) -> Result<Effect, Failure> {
-        if sql.contains(';') || !has_statement(&sql) {
-            return Box::pin(self.exec_several(sql, params, has_committed)).await;
-        }
-        let mut done = ExecSummary::default();
-        (self.query(Text::sql(sql, 0), params, &mut done)).await?;
-        *has_committed |= !self.in_transaction();
-        Ok(done.effect)
-    }
-
-    async fn exec_several(
         &mut self,
         sql: Arc<str>,
         params: Vec<Value>,
