@@ -297,6 +297,8 @@ impl ClientSession {
                 ..Transaction::default()
             };
         }
+        self.transaction.is_confirmed =
+            self.transaction.is_confirmed && self.has_all_snapshots(sql);
         if sql.has_write_lock() {
             // A statement that exceeded its inline allowance has kept it.
             self.monitor.began.store(WRITES, Ordering::Release);

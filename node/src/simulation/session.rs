@@ -3,6 +3,7 @@
 //! Everything after protocol decoding is the same as for real clients: statement scheduling, the queue of writers,
 //! group commit, and waiting for commits.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -15,6 +16,7 @@ use crate::gateway::rows::{BatchSink, Messages};
 use crate::replica::handle::Handle;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::client_session::ClientSession;
+use crate::sessions::client_session::attachments::ReadRights;
 use crate::sessions::failure::Failure;
 use crate::sessions::staleness::Staleness;
 use crate::sessions::text::Text;
@@ -56,6 +58,19 @@ impl std::fmt::Debug for Session {
     }
 }
 
+/// A simulated client may attach any database.
+struct Administrator;
+
+impl ReadRights for Administrator {
+    fn may_read<'a>(&'a self, _: &'a str) -> Pin<Box<dyn Future<Output = bool> + Send + 'a>> {
+        Box::pin(std::future::ready(true))
+    }
+
+    fn is_revoked(&self, _: &str) -> bool {
+        false
+    }
+}
+
 #[derive(Default)]
 struct Gathered(BytesMut);
 
@@ -91,7 +106,8 @@ impl Session {
         let open = move || ClientSession::new(&opener, &wanted, interrupts);
         let session = handle.workers.run(open).await;
         let session = session.map_err(|_| Failure::engine_failed())??;
-        let database = ClientDatabase::lazy(&handle, options);
+        let mut database = ClientDatabase::lazy(&handle, options);
+        database.set_read_rights(Some(std::sync::Arc::new(Administrator)));
         Ok(Self {
             database: database.with(session),
         })

@@ -94,6 +94,10 @@ impl Concurrency {
         matches!(self.state, State::Open(_))
     }
 
+    pub(super) fn has_snapshot(&self) -> bool {
+        matches!(&self.state, State::Open(open) if open.stage == Stage::Current)
+    }
+
     fn open(&mut self) -> Option<&mut Open> {
         match &mut self.state {
             State::Open(open) => Some(open),

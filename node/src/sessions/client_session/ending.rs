@@ -84,7 +84,14 @@ impl ClientSession {
     /// Records that the conditions of a [`CommitWait`] have been met.
     pub(crate) fn released(&mut self, release: CommitWait) {
         self.transaction.is_confirmed |=
-            release.confirm && self.has_write_lock() && self.in_transaction();
+            release.confirm && self.sql().is_some_and(|it| self.has_all_snapshots(it));
+    }
+
+    /// Whether a transaction is open whose later statements need not see any further commit.
+    pub(super) fn has_all_snapshots(&self, sql: &Session) -> bool {
+        let has_snapshot = || sql.has_snapshot() || self.concurrency.has_snapshot();
+        // An attached database gets its snapshot when it is first read.
+        sql.in_transaction() && (sql.has_write_lock() || has_snapshot() && !sql.has_attachments())
     }
 
     /// Whether the session's reads are linearizable by a confirmation of this node's leadership.

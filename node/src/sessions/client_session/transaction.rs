@@ -17,8 +17,8 @@ pub(crate) struct Transaction {
     pub(super) was_offered_lock: bool,
     /// The number of committed transactions in the snapshot, if known.
     pub(super) seen: Option<u64>,
-    /// Leadership was confirmed for a statement that held the write lock, and with it the newest snapshot. No other
-    /// node can have written before that statement arrived, so later reads in the transaction need no confirmation.
+    /// Leadership was confirmed for a statement that had the transaction's snapshot, or the write lock. No other node can
+    /// have written before that statement arrived, and later reads see the same state, so they need no confirmation.
     pub(super) is_confirmed: bool,
     /// The transaction began on a nearly full disk and may only free space.
     pub(super) only_frees: bool,

@@ -50,6 +50,16 @@ fn a_statement_needs_one_round() {
             (COUNT, 0),
             ("COMMIT", 1),
             (COUNT, 1),
+            ("BEGIN", 0),
+            (COUNT, 1),
+            (COUNT, 0),
+            (STREAMED, 0),
+            ("COMMIT", 0),
+            ("BEGIN CONCURRENT", 0),
+            (COUNT, 1),
+            (COUNT, 0),
+            ("ROLLBACK", 0),
+            (COUNT, 1),
         ] {
             assert_eq!(
                 wakes(&cluster, session.query(sql, Vec::new())).await,
@@ -139,4 +149,58 @@ fn a_stopped_clock_gives_no_old_data_by_default() {
             }
         });
     }
+}
+
+/// A transaction needs no further confirmation only where the true leader would not show it a later write either.
+#[test]
+fn a_replaced_leader_continues_only_transactions_that_have_their_snapshot() {
+    const ATTACH: &str = "ATTACH 'other' AS other";
+    const OTHER: &str = "SELECT count(*) FROM other.u";
+    simulate(async {
+        let cluster = Cluster::start().await;
+        let mut other = cluster.machine(1).node.open("other").await.unwrap();
+        execute(&mut other, "CREATE TABLE u(a)").await.unwrap();
+        let mut cases = vec![
+            (vec![ATTACH, "BEGIN", COUNT], OTHER),
+            (vec!["BEGIN", COUNT, ATTACH], OTHER),
+        ];
+        for begin in ["BEGIN", "BEGIN CONCURRENT", "SAVEPOINT a"] {
+            for first in ["SELECT 1", FAILING, COUNT] {
+                cases.push((vec![begin, first], COUNT));
+            }
+            cases.push((vec![begin, COUNT, "ROLLBACK", begin], COUNT));
+        }
+        let begin = async |statements: &[&str]| {
+            let mut reader = open(&cluster).await;
+            for sql in statements {
+                let ran = reader.query(sql, Vec::new()).await;
+                assert_eq!(ran.is_ok(), *sql != FAILING, "{statements:?}");
+            }
+            reader
+        };
+        let mut readers = Vec::new();
+        for (statements, sql) in &cases {
+            let mut reader = begin(statements).await;
+            let before = number(&mut other, "SELECT count(*) FROM u").await.unwrap();
+            cluster.write("INSERT INTO t VALUES (1)").await;
+            execute(&mut other, "INSERT INTO u VALUES (1)")
+                .await
+                .unwrap();
+            let sees_write = number(&mut reader, sql).await.unwrap() > before;
+            assert!(!sees_write || statements.last() != Some(&COUNT) || *sql == OTHER);
+            readers.push((statements, sql, sees_write));
+        }
+        let mut waiting = Vec::new();
+        for (statements, sql, sees_write) in readers {
+            waiting.push((begin(statements).await, statements, sql, sees_write));
+        }
+        cluster.machine(1).stop_clock();
+        cluster.isolated.set(Some(1));
+        cluster.leader_other_than(1).await;
+        for (mut reader, statements, sql, sees_write) in waiting {
+            let is_answered = timeout(TIMEOUT, number(&mut reader, sql)).await.is_ok();
+            assert!(!(is_answered && sees_write), "{statements:?}");
+            assert!(is_answered || statements.last() != Some(&COUNT) || *sql == OTHER);
+        }
+    });
 }
