@@ -162,6 +162,7 @@ impl Builder {
     /// Sets SQL that each connection runs after it has opened its database, such as PRAGMAs, ATTACH or temporary views.
     /// It also applies to sessions, and to the clients that are derived from this one. If it fails, so does the call that
     /// needed the connection. It must not leave a transaction open. Creating a temporary object waits for the write lock.
+    /// `PRAGMA busy_timeout` is not sent to dqlite.
     ///
     /// ```no_run
     /// # async fn example(builder: ferrolite_client::Builder) -> ferrolite_client::Result<()> {

@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::statements;
 use ferrolite_wire::{COUNTED_TEXT_FLAGS, Request, Response};
 use hashlink::LinkedHashMap;
 
@@ -15,6 +17,7 @@ use crate::connection::Kind;
 use crate::error::CallError;
 use crate::sql::Outline;
 use crate::sql::control::Nesting;
+use crate::sql::pragma::Assignment;
 use crate::stale::Staleness;
 
 /// The capacity of a session's prepared statement cache.
@@ -63,6 +66,17 @@ impl Preparations {
     pub(super) fn db(&self) -> Option<u32> {
         self.db
     }
+}
+
+/// Omits `PRAGMA busy_timeout` from a setup. dqlite 1.18 fails on its row, and earlier versions would stop their only thread while a
+/// statement waits, so that the lock is never released.
+fn for_dqlite(setup: &str) -> Option<Arc<str>> {
+    let sets_timeout = |statement: &&str| {
+        let words: Vec<_> = Scanner::new(statement).take(9).collect();
+        Assignment::of(&words).is_some_and(|it| it.is("busy_timeout"))
+    };
+    let kept: String = statements(setup).filter(|it| !sets_timeout(it)).collect();
+    (!kept.is_empty()).then(|| kept.into())
 }
 
 impl Session {
@@ -167,7 +181,12 @@ impl Session {
     fn record(&mut self, response: Response) -> Result<(), Response> {
         let preparations = &mut self.preparations;
         match (preparations.pending.take(), response) {
-            (Some(Pending::Open), Response::Database { id }) => preparations.db = Some(id),
+            (Some(Pending::Open), Response::Database { id }) => {
+                preparations.db = Some(id);
+                if !self.connection.is_reported() {
+                    preparations.setup = preparations.setup.as_deref().and_then(for_dqlite);
+                }
+            }
             (Some(Pending::Setup), Response::Result { .. }) => preparations.setup = None,
             (Some(Pending::Setup), failure) => {
                 // A part of it may have taken effect.

@@ -58,3 +58,22 @@ async fn runs_that_have_committed_are_not_repeated() {
         assert_eq!(server.sql().len(), 2);
     }
 }
+
+#[tokio::test]
+async fn a_setup_has_no_busy_timeout() {
+    let server = Server::start(&Leadership::default(), |_, _| None).await;
+    let setup = "PRAGMA foreign_keys = OFF; PRAGMA busy_timeout = 5000; PRAGMA cache_size = 10";
+    let builder = Client::builder()
+        .servers([&server.address])
+        .connection_setup(setup);
+    let mut driver = builder.connect().await.unwrap().driver().await.unwrap();
+    run(&mut driver, "SELECT 1").await.unwrap();
+    let sent = Vec::from_iter(server.sql().into_iter().map(|(_, sql)| sql));
+    assert_eq!(
+        sent,
+        [
+            "PRAGMA foreign_keys = OFF;PRAGMA cache_size = 10",
+            "SELECT 1"
+        ]
+    );
+}
