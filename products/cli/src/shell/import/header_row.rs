@@ -157,6 +157,13 @@ impl SampleRecord {
         self.fields.get(..self.width).unwrap_or_default()
     }
 
+    /// Like [`used`](Self::used), without the empty name that programs give to a row index.
+    fn names(&self) -> &[String] {
+        self.used()
+            .strip_prefix(&[String::new()])
+            .unwrap_or(self.used())
+    }
+
     /// Returns the number of non-empty fields.
     fn filled(&self) -> usize {
         self.used().iter().filter(|field| !field.is_empty()).count()
@@ -255,11 +262,19 @@ fn find_header(sample: &[SampleRecord], usual: usize) -> Option<&SampleRecord> {
         };
         first.is_none_or(is_title)
             && record.width >= usual.max(2)
-            && form::has_only_names(record.used())
+            && form::has_only_names(record.names())
             && heads_the_rows()
     };
-    let mut records = sample.iter().enumerate().take(searched(sample, usual));
-    records.find(is_header).map(|it| it.1).or(first)
+    // A line of a summary may lack its first field too, so a header row with all names takes precedence.
+    let records = sample.iter().enumerate().take(searched(sample, usual));
+    let (named, indexed): (Vec<_>, Vec<_>) =
+        records.partition(|(_, it)| it.names().len() == it.width);
+    named
+        .into_iter()
+        .chain(indexed)
+        .find(is_header)
+        .map(|it| it.1)
+        .or(first)
 }
 
 /// Below a title, numbers are names only if they are years.
@@ -277,10 +292,6 @@ fn first_candidate(sample: &[SampleRecord], usual: usize) -> Option<&SampleRecor
         let is_detached = below
             .first()
             .is_some_and(|next| next.position > record.next_position);
-        // Programs that write a row index leave its column name empty.
-        let is_index = record.width >= usual
-            && record.filled() + 1 == record.width
-            && record.fields.first()?.is_empty();
         // A row that groups columns is followed by a row of names, and then by numbers.
         let is_grouping = matches!(below, [next, data @ ..]
             if is_complete(next) && !next.has_numbers() && !data.is_empty() && data.iter().take(5).all(SampleRecord::has_numbers));
@@ -292,8 +303,7 @@ fn first_candidate(sample: &[SampleRecord], usual: usize) -> Option<&SampleRecor
             && !record.used().iter().any(|name| name.contains(' '))
             && record.width >= usual
             && record.filled() + unnamed.count() == record.width;
-        if is_complete(record)
-            || is_index
+        if record.width >= usual && record.filled() == record.names().len()
             || ((is_mostly_named || has_levels) && !is_detached && !is_grouping)
         {
             let incomplete = above.last().filter(|last| last.fields.len() >= usual);
@@ -433,7 +443,10 @@ pub fn new_head(
 /// Surveys are exported with two header rows: the questions, and below them the choices, a placeholder or nothing.
 fn with_names_above(head: &SampleRecord, above: Option<&SampleRecord>) -> Vec<String> {
     let is_questions = |it: &&SampleRecord| {
-        it.next_position == head.position && it.filled() > 1 && it.fields.len() == head.fields.len()
+        it.next_position == head.position
+            && it.filled() > 1
+            && it.fields.len() == head.fields.len()
+            && it.used().iter().all(|it| is_name(it))
     };
     let Some(above) = above.filter(is_questions) else {
         return head.used().to_vec();

@@ -95,6 +95,24 @@ fn lines_around_the_table_are_skipped() {
 }
 
 #[test]
+fn a_wide_title_is_skipped_above_an_unnamed_index() {
+    let table = ",site,temp\n0,Weir,9.5\n1,Ford,33.25\n2,Mill,12.5\n";
+    for title in [
+        "TOA5,Weir,CR1000,1,Std\n",
+        "Report,Weir,1234\n",
+        "Report,Weir,Daily\n\n",
+    ] {
+        let (plan, rows) = read("f.csv", format!("{title}{table}").as_bytes(), "", &[]).unwrap();
+        let (expected, expected_rows) = read("f.csv", table.as_bytes(), "", &[]).unwrap();
+        assert_eq!(
+            (plan.types(), rows),
+            (expected.types(), expected_rows),
+            "{title}"
+        );
+    }
+}
+
+#[test]
 fn lines_between_rows_are_skipped_if_they_cannot_be_data() {
     for (header, rows, between) in [
         (HEADER, ROWS, "Subtotal,,55.25,7\n"),
