@@ -14,8 +14,13 @@ pub(super) struct Editor {
 impl Editor {
     pub(super) async fn begin(client: &Client) -> Result<Self> {
         let mut transaction = client.transaction().await?;
-        for table in TABLES {
-            transaction.execute(table, ()).await?;
+        // Compiling these statements would take longer than the change itself.
+        let present = "SELECT count(*) FROM sqlite_schema \
+            WHERE name IN ('user', 'allowed', 'token', 'public_key', 'allowed_database', 'token_user')";
+        if transaction.query_one::<u32>(present, ()).await? as usize != TABLES.len() {
+            for table in TABLES {
+                transaction.execute(table, ()).await?;
+            }
         }
         Ok(Self { transaction })
     }
