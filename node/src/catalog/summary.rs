@@ -65,8 +65,8 @@ pub(crate) async fn summaries(
     names.sort();
     let own = handle.clone();
     let (summaries, unsettled) = run_blocking(move || {
-        let only = names.first().filter(|_| names.len() == 1);
-        let quotas = own.quotas(only.map(String::as_str))?;
+        let only = (names.len() < 2).then(|| names.first().map_or("", String::as_str));
+        let quotas = own.quotas(only)?;
         let (mut summaries, mut unsettled) = (Vec::new(), Vec::new());
         for name in names {
             let Some((size_bytes, step)) = examine(&own, &name)? else {
