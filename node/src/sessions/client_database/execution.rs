@@ -29,6 +29,9 @@ pub(super) struct Progress {
     pub(super) confirmation: Confirmation,
 }
 
+/// A statement after an attempt, and the outcome of that.
+pub(super) type Attempted<F> = (Progress, RunResult<Parts<<F as RowFormat>::Part>>);
+
 impl ClientDatabase {
     /// Whether the first decision for a statement is this route.
     pub(super) fn takes(&mut self, route: Route, traits: Option<Traits>, load: Load) -> bool {
@@ -108,7 +111,7 @@ impl ClientDatabase {
     pub(super) async fn run_in_session<F: RowFormat>(
         &mut self,
         call: &mut Call,
-        first: Option<(Progress, RunResult<Parts<F::Part>>)>,
+        first: Option<Attempted<F>>,
         client: &mut impl Client<F>,
     ) -> Result<(), Failure> {
         let traits = |call: &Call| call.plan.as_ref().map(|it| it.traits());

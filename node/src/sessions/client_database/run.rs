@@ -13,9 +13,9 @@ use ferrolite_sql_text::transaction::Concurrency;
 use ferrolite_wire::Value;
 
 use super::ClientDatabase;
-use super::execution::Progress;
+use super::execution::{Attempted, Progress};
 use super::metrics::StatementStart;
-use crate::sessions::client_session::{Call, ClientSession, Effect, Ended, Parts, RunResult};
+use crate::sessions::client_session::{Call, ClientSession, Effect, Ended};
 use crate::sessions::failure::Failure;
 use crate::sessions::params::Params;
 use crate::sessions::result_set::ExecSummary;
@@ -39,7 +39,7 @@ pub(crate) struct Unfinished<F: RowFormat> {
     call: Call,
     /// The statement that BEGIN CONCURRENT has replaced.
     original: Option<Original>,
-    first: Option<(StatementStart, Progress, RunResult<Parts<F::Part>>)>,
+    first: Option<(StatementStart, Attempted<F>)>,
 }
 
 impl ClientDatabase {
@@ -122,7 +122,7 @@ impl ClientDatabase {
             {
                 Ok(parts.last)
             }
-            Ok(ran) => return waits(call, Some((start, progress, ran))),
+            Ok(ran) => return waits(call, Some((start, (progress, ran)))),
             Err(failure) => Err(failure),
         };
         self.record_end(&start, call.plan.as_deref(), done.as_ref().err());
@@ -149,7 +149,7 @@ impl ClientDatabase {
             original: unfinished.original,
         };
         let call = &mut unfinished.call;
-        let Some((start, mut progress, ran)) = unfinished.first.take() else {
+        let Some((start, (mut progress, ran))) = unfinished.first.take() else {
             return Box::pin(self.run_patiently(call, &mut delivery)).await;
         };
         let done = match ran {
@@ -241,7 +241,7 @@ impl ClientDatabase {
         &mut self,
         call: &mut Call,
         start: &StatementStart,
-        mut first: Option<(Progress, RunResult<Parts<F::Part>>)>,
+        mut first: Option<Attempted<F>>,
         delivery: &mut Delivery<'_, impl Client<F>>,
     ) -> Result<(), Failure> {
         let (mut attempt, mut sessions) = (self.attempt(), self.sessions);
