@@ -95,6 +95,7 @@ const checks = {
     const file = `${process.env.CLUSTER_DIR}/issuer.pem`;
     writeFileSync(file, publicKey.export({ type: "spki", format: "pem" }));
     administer("user", "key", "issuer", file);
+    administer("user", "add", "issuer", "--write", "*", "--no-password");
     const leewaySeconds = 60;
     // Each attempt gets a longer lifetime, in case the machine is slow.
     const jwt = (count) => {

@@ -472,6 +472,7 @@ async fn user_management() {
         users.remove_even_if_last("old").await?;
         users.set_password("old", "secret").await?;
         users.grant("old", Level::Write, "app").await?;
+        users.permissions("old").await?;
         (users.create_token("old", "label", None).await?, users.revoke_tokens("old", "label").await?);
         {
             users.add_key("key", &Key::read("11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo").unwrap()).await?;

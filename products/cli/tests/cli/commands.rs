@@ -297,6 +297,11 @@ fn shop() -> Vec<[u8; 512]> {
 
 async fn exporter(ends_before: u64) -> Server {
     Server::start(&Leadership::default(), move |_, request| match request {
+        // Like a node of the previous release.
+        Request::Summaries { .. } => Some(vec![Act::Answer(failure(
+            ErrorCode::PROTO,
+            "unknown request",
+        ))]),
         Request::Databases => {
             let shop = DatabaseInfo {
                 name: "shop".to_owned(),

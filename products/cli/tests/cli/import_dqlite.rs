@@ -45,6 +45,11 @@ fn content(name: &str) -> Vec<u8> {
 /// Starts a server that has a database `shop` and rejects the import of one named `bad`.
 async fn server() -> Server {
     Server::start(&Leadership::default(), |_, request| match request {
+        // Like a node of the previous release.
+        Request::Summaries { .. } => Some(vec![Act::Answer(failure(
+            ErrorCode::PROTO,
+            "unknown request",
+        ))]),
         Request::Databases => {
             let shop = DatabaseInfo {
                 name: "shop".to_owned(),
