@@ -38,7 +38,6 @@ mod settings;
 mod shutdown_notice;
 mod statements;
 mod succession;
-mod surplus_parameters;
 mod trust;
 mod watch;
 

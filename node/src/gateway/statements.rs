@@ -1,12 +1,14 @@
 //! Requests for statements. A single statement starts synchronously, and has its response in the output buffer unless it has to wait.
 
+mod surplus_parameters;
+
 use std::sync::Arc;
 
 use ferrolite_wire::{ErrorCode, Request, Response, Value};
 
 use super::answer::Next;
 use super::rows::{Batch, Messages};
-use super::{Connection, deletion, find, surplus_parameters};
+use super::{Connection, deletion, find};
 use crate::sessions::client_database::Started;
 use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;

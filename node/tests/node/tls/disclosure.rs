@@ -122,7 +122,12 @@ async fn internal_databases_are_for_administrators() {
         .options(options);
     let node = start(&builder.bootstrap()).await;
     let admin = client(&own, &node, DATABASE).await;
-    add_users(&admin, &[("root", "admin", "*"), ("app", "write", "*")]).await;
+    let users = [
+        ("root", "admin", "*"),
+        ("app", "write", "*"),
+        ("issuer", "write", "*"),
+    ];
+    add_users(&admin, &users).await;
     let key = ferrolite_users::Key::read(KEY).unwrap().as_bytes().to_vec();
     let insert = "INSERT INTO public_key VALUES ('issuer', ?)";
     admin.execute(insert, params![key]).await.unwrap();

@@ -13,12 +13,15 @@ fn overrides(profile: &str) -> impl Iterator<Item = (&'static str, &'static str)
 
 /// Cargo resets `strip` for a package that has any override. Symbol tables would add a fifth to a program.
 #[test]
-fn no_program_has_an_override() {
-    let packages: Vec<_> = ["release", "dist", "small"]
+fn the_override_of_a_program_strips_it() {
+    let all: Vec<_> = ["release", "dist", "small"]
         .into_iter()
         .flat_map(overrides)
-        .map(|it| it.0)
         .collect();
-    assert!(!packages.is_empty());
-    assert!(!packages.contains(&"ferrolite") && !packages.contains(&"ferrolite-cli"));
+    assert!(!all.is_empty());
+    for (package, settings) in all {
+        let is_program = matches!(package, "ferrolite" | "ferrolite-cli");
+        let strips = settings.contains(r#"strip = "symbols""#);
+        assert!(!is_program || strips, "{package}");
+    }
 }

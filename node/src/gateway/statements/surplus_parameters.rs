@@ -4,7 +4,7 @@
 use ferrolite_sql_text::{Parameters, statements};
 use ferrolite_wire::{ErrorCode, Request};
 
-use super::Connection;
+use crate::gateway::Connection;
 use crate::sessions::failure::Failure;
 
 impl Connection {
