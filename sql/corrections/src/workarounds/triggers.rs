@@ -17,6 +17,7 @@ pub mod returning_order;
 pub(crate) mod row_affinity;
 pub(crate) mod table_names;
 mod view_returning;
+pub(crate) mod when_hash_join;
 pub(crate) mod when_names;
 pub mod when_tables;
 

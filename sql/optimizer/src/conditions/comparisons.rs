@@ -1,8 +1,10 @@
 //! The ways to read a condition as a test that an index can serve.
 
-use turso_parser::ast::{Expr, Literal, Operator};
+use ferrolite_sql_bytecode::CollationSeq;
+use ferrolite_sql_syntax::ast::row_values;
+use turso_parser::ast::{Expr, LikeOperator, Literal, Operator};
 
-use super::not_null_operand;
+use super::may_have_prefix;
 
 /// The assumed number of rows of a subquery after IN.
 const LISTED: u32 = 25;
@@ -11,7 +13,6 @@ const LISTED: u32 = 25;
 pub(crate) enum Test {
     Equal,
     Null,
-    NotNull,
     /// IN, with this many values.
     List(u32),
     Above,
@@ -24,7 +25,7 @@ impl Test {
         match self {
             Self::Equal | Self::Null => Some(1),
             Self::List(count) => Some(count),
-            Self::NotNull | Self::Above | Self::Below => None,
+            Self::Above | Self::Below => None,
         }
     }
 }
@@ -33,10 +34,12 @@ impl Test {
 pub(crate) struct Comparison<'a> {
     pub(crate) operand: &'a Expr,
     pub(crate) test: Test,
-    /// The values that the operand is compared with, unless they come from a subquery.
+    /// The values that the operand is compared with, unless they come from a subquery or a pattern.
     pub(crate) values: &'a [Box<Expr>],
     /// The value is written first.
     pub(crate) is_swapped: bool,
+    /// The collation, if the operands do not determine it.
+    pub(crate) collation: Option<CollationSeq>,
 }
 
 impl<'a> Comparison<'a> {
@@ -46,6 +49,7 @@ impl<'a> Comparison<'a> {
             test,
             values,
             is_swapped: false,
+            collation: None,
         }
     }
 }
@@ -88,15 +92,37 @@ pub(crate) fn comparisons(condition: &Expr) -> Vec<Comparison<'_>> {
     }
 }
 
-/// Like [`comparisons`], and also reads the tests for NULL.
+/// Like [`comparisons`], and also reads a test for NULL, a pattern, and each column of a row before IN.
 pub(crate) fn index_tests(condition: &Expr) -> Vec<Comparison<'_>> {
-    let (operand, test) = match condition {
-        Expr::IsNull(operand) => (&**operand, Test::Null),
+    let of = |operand, test| Comparison::new(operand, test, &[]);
+    match condition {
+        Expr::IsNull(operand) => vec![of(&**operand, Test::Null)],
         Expr::Binary(operand, Operator::Is, null) if **null == Expr::Literal(Literal::Null) => {
-            (&**operand, Test::Null)
+            vec![of(operand, Test::Null)]
         }
-        _ if let Some(operand) = not_null_operand(condition) => (operand, Test::NotNull),
-        _ => return comparisons(condition),
-    };
-    vec![Comparison::new(operand, test, &[])]
+        // A later rule adds the range of the prefix.
+        Expr::Like {
+            lhs,
+            not: false,
+            op: op @ (LikeOperator::Like | LikeOperator::Glob),
+            rhs,
+            ..
+        } if may_have_prefix(rhs) => {
+            let collation = Some(match op {
+                LikeOperator::Like => CollationSeq::NoCase,
+                _ => CollationSeq::Binary,
+            });
+            let bound = |test| Comparison {
+                collation,
+                ..of(lhs, test)
+            };
+            vec![bound(Test::Above), bound(Test::Below)]
+        }
+        Expr::InSelect {
+            lhs, not: false, ..
+        } if let Some(row) = row_values::values(lhs) => {
+            row.iter().map(|it| of(it, Test::List(LISTED))).collect()
+        }
+        _ => comparisons(condition),
+    }
 }
