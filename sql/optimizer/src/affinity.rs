@@ -244,14 +244,6 @@ fn is_number(affinity: char) -> bool {
     ![TEXT, BLOB, NONE].contains(&affinity)
 }
 
-/// Whether an index on a column of this kind can find the rows that equal a value: the comparison converts neither, or
-/// only the value.
-pub(crate) fn is_found_by(column: Option<Kind>, value: Option<Kind>) -> bool {
-    column.zip(value).is_none_or(|(column, value)| {
-        value.0 == NONE || column.1 == value.1 && (is_number(column.0) || !is_number(value.0))
-    })
-}
-
 /// Whether a column of this kind compares with a number numerically.
 pub(crate) fn keeps_numbers((affinity, _): Kind) -> bool {
     affinity != TEXT

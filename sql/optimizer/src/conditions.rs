@@ -8,20 +8,15 @@
 //! A condition accepts the same rows after each rewrite. Its value may change between NULL and false.
 
 pub(crate) mod comparisons;
-pub(crate) mod expression_in_subquery;
 pub(crate) mod keyset_bound;
 pub(crate) mod long_in_list;
 pub(crate) mod normalize_conditions;
-pub(crate) mod not_null_range;
 pub(crate) mod or_to_in;
 pub(crate) mod partial_index_condition;
 pub(crate) mod pattern_range;
-pub(crate) mod prefer_range_index;
 pub(crate) mod row_in_subquery;
 pub(crate) mod row_value_conditions;
 pub(crate) mod seek_past_rejected_rows;
-pub(crate) mod single_table;
-pub(crate) mod skip_scan;
 pub(crate) mod stream_or_branches;
 
 pub(crate) use ferrolite_sql_syntax::ast::properties::conjuncts;
@@ -57,8 +52,6 @@ pub(crate) struct Usage {
     pub(crate) pattern: bool,
     pub(crate) or: bool,
     pub(crate) long_list: bool,
-    /// IS NOT NULL, or a NOT that may become one.
-    pub(crate) not_null: bool,
     /// An inequality or BETWEEN.
     pub(crate) range: bool,
     /// The number of comparisons of any kind.
@@ -68,14 +61,14 @@ pub(crate) struct Usage {
 impl Usage {
     pub(crate) fn add(&mut self, expr: &Expr) {
         self.spelling |= normalize_conditions::may_apply(expr);
-        self.not_null |=
-            not_null_operand(expr).is_some() || matches!(expr, Expr::Unary(UnaryOperator::Not, _));
         self.range |= matches!(expr, Expr::Between { .. })
             || matches!(expr, Expr::Binary(_, operator, _) if is_inequality(*operator));
         match expr {
             Expr::Binary(_, Operator::Or, _) => self.or = true,
             Expr::Binary(_, operator, _) if operator.is_comparison() => self.comparisons += 1,
-            Expr::Between { .. } | Expr::InSelect { .. } => self.comparisons += 1,
+            Expr::Between { .. } | Expr::InSelect { .. } | Expr::IsNull(_) | Expr::NotNull(_) => {
+                self.comparisons += 1
+            }
             Expr::InList { rhs, .. } => {
                 self.comparisons += 1;
                 self.long_list |= rhs.len() >= long_in_list::MIN_VALUES;
@@ -251,7 +244,7 @@ pub(crate) fn disjuncts(condition: &Expr) -> Vec<&Expr> {
 }
 
 /// Whether a pattern is a concatenation of parameters and strings that does not begin with a written wildcard.
-pub(crate) fn may_have_prefix(pattern: &Expr) -> bool {
+fn may_have_prefix(pattern: &Expr) -> bool {
     let is_given = |part: &Expr| matches!(part, Expr::Variable(_)) || string(part).is_some();
     let mut first = unwrapped(pattern);
     while let Expr::Binary(left, Operator::Concat, right) = first
@@ -317,7 +310,7 @@ fn keys_on<'s>(
 }
 
 /// Whether an expression is a literal or a parameter, possibly with a sign. It has no affinity and no collation.
-fn is_value(expr: &Expr) -> bool {
+pub(crate) fn is_value(expr: &Expr) -> bool {
     match unwrapped(expr) {
         Expr::Unary(UnaryOperator::Negative, operand) => is_literal_or_parameter(operand),
         expr => is_literal_or_parameter(expr),

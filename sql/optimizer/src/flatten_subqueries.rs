@@ -39,7 +39,7 @@ use joins::left_last;
 use substitute::{Flattened, substitute, substitute_in_order};
 use uses::{Counted, Uses};
 
-pub(crate) use joins::{add_compared, make_inner};
+pub(crate) use joins::{add_compared, make_inner, null_with};
 /// The maximum number of operators, names and values by which a statement may grow.
 const MAX_GROWTH: usize = 20_000;
 

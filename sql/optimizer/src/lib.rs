@@ -1,14 +1,24 @@
 //! Query optimizer: rewrites that make a statement faster without changing its result.
 //!
-//! The engine materializes a subquery in full before it considers what the outer query needs. SQLite does so only where
-//! it must. The optimizer first [qualifies all names](qualify_names). It then [flattens](flatten_subqueries)
-//! subqueries, [pushes conditions](push_down_predicates) into those that remain, and lets
-//! [`IN (SELECT …)`](in_to_exists) use an index. Finally it
-//! [orders joins](join_order) and [materializes](materialize_subqueries) the remaining subqueries once. [`RULES`] lists
-//! these steps.
+//! The engine plans and runs every statement. The [`rules`] here change its AST before that, and its program afterwards.
+//! Take the latest loans of one reader:
 //!
-//! [`prefer_filter_index`], those for [`index_order`], [`subquery_per_group`], [`top_n_sort`] and [`interrupt_points`] need no qualified names,
-//! and are separate [`rules`]. Each rule has a golden script in `tests/rules`.
+//! ```sql
+//! CREATE VIEW lent AS SELECT reader, day, title FROM book JOIN loan ON loan.book = book.id;
+//! SELECT title FROM lent WHERE reader = ?1 OR reader = ?2 ORDER BY day DESC LIMIT 5
+//! ```
+//!
+//! 1. **Structure.** The engine materializes a subquery in full. So the optimizer [qualifies all names](qualify_names),
+//!    [flattens](flatten_subqueries) the view into the query, and [pushes conditions](push_down_predicates) into the
+//!    subqueries that must remain. [`RULES`] lists these steps. A statement without subqueries usually skips them.
+//! 2. **[Conditions](conditions)** get the spelling that an index can serve: `loan.reader IN (?1, ?2)`.
+//! 3. **[Access paths](access_paths).** One cost model orders the tables and chooses an index for each. The choice is written
+//!    into the query: `FROM loan CROSS JOIN book`, with the list as the only condition that can search `loan`.
+//! 4. The engine compiles the query. It can now only search an index on `(reader, day)` for each reader, and sort the rows.
+//! 5. **Edits of the program** add what the engine lacks: the sort [keeps only the first rows](top_n_sort), and each search
+//!    [ends](index_order::partial_sort) at its first loan that is too old to be among them.
+//!
+//! Each rule has a golden script in `tests/rules`, which shows its rewrites and its measured gain.
 #![allow(
     missing_docs,
     rustdoc::private_intra_doc_links,
@@ -26,7 +36,6 @@ pub(crate) mod interrupt_points;
 pub(crate) mod join_order;
 pub(crate) mod many_rows;
 pub(crate) mod materialize_subqueries;
-pub(crate) mod prefer_filter_index;
 pub(crate) mod push_down_predicates;
 pub(crate) mod push_join_into_union;
 pub(crate) mod qualify_names;
@@ -44,16 +53,15 @@ use ferrolite_sql_runtime::rule::RuleKind::Optimization;
 use ferrolite_sql_runtime::rule::{self, Rule, RuleInfo, Snapshot, Stage, Trace};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Mode, Result};
-use ferrolite_sql_syntax::ast::{from_clause, work_limit};
+use ferrolite_sql_syntax::ast::{from_clause, properties, work_limit};
 use ferrolite_sql_syntax::expansion::Measured;
 use limbo_core::LimboError;
 use limbo_core::schema::Schema;
-use turso_parser::ast::{Expr, FromClause, Stmt};
+use turso_parser::ast::{Expr, FromClause, SelectTable, Stmt};
 
 use affinity::Tables;
 use compounds::{push_down_limit, sort_compound_arms};
 use flatten_subqueries::Flatten;
-use index_order::join_order_for_limit::JoinOrderForLimit;
 use index_order::redundant_sort_keys::RedundantSortKeys;
 use join_order::{factor_disjunctions, nested_joins, right_join_to_left};
 use push_down_predicates::PushDown;
@@ -71,6 +79,11 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         kind: Optimization,
         applies: |_| true,
         apply: |it| {
+            // It removes USING, NATURAL and leading parentheses, which no later rule analyses.
+            it.changes += it.count_joins(|from| {
+                properties::all_parts(from, None).is_none()
+                    || matches!(*from.select, SelectTable::Sub(_, None))
+            })?;
             qualify_names::name(it.stmt, it.scope)?;
             it.is_qualified = true;
             Ok(())
@@ -127,21 +140,11 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         it.changes += rule.done;
         Ok(())
     }),
-    // Before `join_order`, which optimizes the cost of all rows and respects the order that this rule has fixed.
-    step("flattened_join_order_for_limit", |it| {
-        let mut rule = JoinOrderForLimit {
-            precedes_join_order: true,
-            done: 0,
-        };
-        visit::statement(it.stmt, it.scope, &mut rule)?;
-        it.changes += rule.done;
-        Ok(())
-    }),
     // After the rules that change the tables and conditions of a join. It runs `subquery_to_lateral` too.
     step("join_order", |it| {
         let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-        let mut rule = join_order::JoinOrder::new(PushDown::new(tables, it.scope.schema, it.trace));
-        visit::statement(it.stmt, it.scope, &mut rule)?;
+        let push = PushDown::new(tables, it.scope.schema, it.trace);
+        let rule = join_order::JoinOrder::run(push, it.stmt, it.scope)?;
         it.changes += rule.done;
         it.reached_once = rule.reached_once;
         Ok(())
@@ -210,6 +213,15 @@ impl Optimizer<'_> {
         let tables = tables(&mut self.tables, self.stmt, self.scope)?;
         self.changes += rule(self.stmt, self.scope, tables)?;
         Ok(())
+    }
+
+    fn count_joins(&mut self, test: fn(&FromClause) -> bool) -> Result<usize> {
+        let mut count = 0;
+        visit::selects(self.stmt, self.scope, Mode::SYNTAX, |select, _| {
+            count += from_clause::froms(select).filter(|it| test(it)).count();
+            Ok(())
+        })?;
+        Ok(count)
     }
 
     /// Runs a rule for each FROM clause, before those of its subqueries.

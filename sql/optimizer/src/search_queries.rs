@@ -168,9 +168,9 @@ fn plan_select(one: &mut OneSelect, order_by: &mut Vec<SortedColumn>, outer: &Sc
         return Ok(());
     };
     join.analyze(from, where_clause.as_deref())?;
-    let steps = join_order::choose(&join)?;
+    let steps = join_order::choose(&join, from, where_clause.as_deref());
     // The engine then finds an order that provides the values of the requests.
-    join.is_fixed |= expanded.is_none() && !steps.is_sorted_by_key(|step| step.table);
+    join.is_fixed |= expanded.is_none() && !steps.is_sorted();
     join.push_filters(&steps);
     if let Some(order) = order
         && sort_order::push(order, &mut join, &steps)?
@@ -181,7 +181,7 @@ fn plan_select(one: &mut OneSelect, order_by: &mut Vec<SortedColumn>, outer: &Sc
         push_count(columns, &mut join);
         sort_order::push_extreme(columns, &mut join, &steps)?;
     }
-    if !steps.is_sorted_by_key(|step| step.table)
+    if !steps.is_sorted()
         && let Some(expanded) = expand_stars(columns, &scope)
     {
         *columns = expanded;

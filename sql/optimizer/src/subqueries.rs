@@ -7,5 +7,4 @@ pub(crate) mod in_to_exists;
 pub(crate) mod keep_correlated_exists;
 pub(crate) mod keep_correlated_subquery;
 pub(crate) mod min_max_seek;
-pub(crate) mod prefer_in_subquery;
 pub(crate) mod subqueries_of_changes;

@@ -16,8 +16,8 @@ use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
 use ferrolite_sql_syntax::edits::split::{Split, Stage};
 use turso_parser::ast::{OneSelect, Select, SortedColumn};
 
-use super::index_order;
 use super::top_n_sort::shown;
+use crate::access_paths::query;
 
 pub(crate) struct SubqueryPerGroup(Split);
 
@@ -32,7 +32,7 @@ impl Visitor for SubqueryPerGroup {
     const NEEDS_DEFINED: bool = Split::NEEDS_DEFINED;
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        match may_stop_early(select)? && !index_order::lacks_index(select, outer)? {
+        match may_stop_early(select)? && !query::lacks_index(select, outer) {
             true => Ok(()),
             false => self.0.select(select, outer),
         }

@@ -182,18 +182,6 @@ impl Ranges {
         })
     }
 
-    /// Returns the conditions that fix the values of a column.
-    pub(crate) fn values(&self) -> impl Iterator<Item = &Expr> {
-        let values = self.0.iter().filter(|range| range.is_value());
-        values.map(|range| &range.condition)
-    }
-
-    /// Returns the other conditions, each with its column.
-    pub(crate) fn bounds(&self) -> impl Iterator<Item = (&Expr, &Expr)> {
-        let bounds = self.0.iter().filter(|range| !range.is_value());
-        bounds.map(|range| (&range.column, &range.condition))
-    }
-
     /// Returns the ranges of a column.
     pub(crate) fn about(&self, column: &Expr) -> impl Iterator<Item = &Range> {
         self.0.iter().filter(move |range| range.column == *column)

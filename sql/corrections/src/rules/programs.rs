@@ -22,14 +22,13 @@ use crate::workarounds::conflicts::{
     written_clauses,
 };
 use crate::workarounds::evaluation::{first_use, partial_index_keys, safe_plan};
-use crate::workarounds::expression_indexes::hash_join;
 use crate::workarounds::generated_columns::{
     delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, unread_columns,
     upsert_affinity,
 };
 use crate::workarounds::queries::{
     compound_limit_counter, recursive_cte_cursor, right_join_cursors, right_join_exits,
-    shared_hash_table, volatile_cte,
+    volatile_cte,
 };
 use crate::workarounds::{ephemeral_counts, in_subquery_nulls, table_from_query, triggers};
 
@@ -368,26 +367,12 @@ const LAYOUT: &[Rule<Compiled<'static>>] = &[
 ];
 
 /// After the optimizations that replace whole loops.
-const LOOPS: &[Rule<Compiled<'static>>] = &[
-    Rule {
-        name: "expression_index_hash_join",
-        kind: Workaround,
-        applies: |it| it.features.hash_join && it.any(hash_join::may_apply),
-        apply: |it| it.correct(hash_join::edit),
-    },
-    Rule {
-        name: "shared_hash_table",
-        kind: Workaround,
-        applies: |it| it.features.ephemeral && it.any(shared_hash_table::may_apply),
-        apply: |it| it.correct(shared_hash_table::edit),
-    },
-    Rule {
-        name: "uncorrelated_upsert_subquery",
-        kind: Compatibility,
-        applies: |it| it.features.functions && it.writes(uncorrelated_upsert_subquery::applies),
-        apply: |it| it.correct(uncorrelated_upsert_subquery::edit),
-    },
-];
+const LOOPS: &[Rule<Compiled<'static>>] = &[Rule {
+    name: "uncorrelated_upsert_subquery",
+    kind: Compatibility,
+    applies: |it| it.features.functions && it.writes(uncorrelated_upsert_subquery::applies),
+    apply: |it| it.correct(uncorrelated_upsert_subquery::edit),
+}];
 
 /// After the optimizations that read the lookups of IN.
 const LOOKUPS: &[Rule<Compiled<'static>>] = &[
@@ -402,12 +387,6 @@ const LOOKUPS: &[Rule<Compiled<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.ephemeral && it.any(recursive_cte_cursor::may_apply),
         apply: |it| it.correct(recursive_cte_cursor::edit),
-    },
-    Rule {
-        name: "when_hash_join",
-        kind: Workaround,
-        applies: |it| it.features.hash_join && it.writes(triggers::when_hash_join::may_apply),
-        apply: |it| it.correct(triggers::when_hash_join::edit),
     },
     Rule {
         name: "ephemeral_counts",

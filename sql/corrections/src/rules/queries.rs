@@ -18,8 +18,8 @@ use crate::workarounds::evaluation::{grouped_branches, guard_terms, safe_plan};
 use crate::workarounds::expression_indexes::{aggregate, json, seek};
 use crate::workarounds::queries::{
     compound_in, compound_real_column, deferred_exists, outer_join_partial_index,
-    recursive_cte_types, reused_cte, right_join_hash_input, right_join_subquery, shadowing_cte,
-    subquery_affinity, union_all_limit, update_derived_table,
+    recursive_cte_types, reused_cte, right_join_subquery, shadowing_cte, subquery_affinity,
+    union_all_limit, update_derived_table,
 };
 use crate::workarounds::{changed_table, cte_scope, nested_outer_rowid, triggers};
 
@@ -64,6 +64,16 @@ pub(super) const INDEXES: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.expression_index,
         apply: |it| json::rewrite(it.stmt, it.scope),
+    },
+    // After the optimizer: flattening may have left a query of a single table.
+    Rule {
+        name: "without_rowid_order",
+        kind: Compatibility,
+        applies: |it| it.schema_has.without_rowid,
+        apply: |it| {
+            without_rowid::order(it.stmt, it.scope.schema);
+            Ok(())
+        },
     },
 ];
 
@@ -221,15 +231,15 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         apply: |it| right_join_subquery::rewrite(it.stmt, it.scope),
     },
     Rule {
-        name: "right_join_hash_input",
-        kind: Workaround,
-        applies: |it| it.features.right_join,
-        apply: |it| right_join_hash_input::rewrite(it.stmt, it.scope),
-    },
-    Rule {
         name: "safe_plan",
         kind: Workaround,
-        applies: |it| it.features.has_queries || safe_plan::is_required(),
+        applies: |it| {
+            let is_shared = !matches!(it.owner, Owner::Session { .. });
+            it.features.has_queries
+                || it.features.right_join
+                || is_shared && it.features.expression_index
+                || safe_plan::is_required()
+        },
         apply: |it| {
             let is_shared = !matches!(it.owner, Owner::Session { .. });
             safe_plan::rewrite(it.stmt, it.scope, is_shared)
@@ -303,15 +313,5 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         kind: Check,
         applies: |it| it.features.has_with,
         apply: |it| it.measured.check_rewritten(it.stmt, it.scope.schema),
-    },
-    // After the optimizer: flattening may have left a query of a single table.
-    Rule {
-        name: "without_rowid_order",
-        kind: Compatibility,
-        applies: |it| it.schema_has.without_rowid,
-        apply: |it| {
-            without_rowid::order(it.stmt, it.scope.schema);
-            Ok(())
-        },
     },
 ];

@@ -3,6 +3,7 @@
 pub(crate) mod first_use;
 pub(crate) mod grouped_branches;
 pub(crate) mod guard_terms;
+mod hash_joins;
 pub(crate) mod partial_index_keys;
 pub mod safe_plan;
 mod terms;

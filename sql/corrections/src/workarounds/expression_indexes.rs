@@ -5,7 +5,6 @@
 //! equivalent form that does not match. The index remains available to the rest of the statement.
 
 pub(crate) mod aggregate;
-pub(crate) mod hash_join;
 pub(crate) mod json;
 pub(crate) mod seek;
 

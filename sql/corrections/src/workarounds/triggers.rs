@@ -17,7 +17,6 @@ pub mod returning_order;
 pub(crate) mod row_affinity;
 pub(crate) mod table_names;
 mod view_returning;
-pub(crate) mod when_hash_join;
 pub(crate) mod when_names;
 pub mod when_tables;
 

@@ -140,19 +140,12 @@ const CASES: &[(&str, &[&str], &str)] = &[
         "UPDATE OR REPLACE t SET k = 1 WHERE id = 2"),
     ("compound_limit_counter", &[],
         "SELECT k FROM b WHERE k IN (SELECT k FROM a WHERE s = b.k UNION SELECT 9 ORDER BY 1 LIMIT 0 + 1)"),
-    ("expression_index_hash_join", &["CREATE INDEX i ON a(k, length(s));"],
-        "SELECT length(s) FROM a LEFT JOIN b ON b.k = a.k"),
-    ("shared_hash_table", &[],
-        "SELECT 1 FROM log RIGHT JOIN b AS r ON x = r.k WHERE (SELECT a.k FROM a JOIN b ON a.k = b.k WHERE a.s >= r.k)"),
     ("in_subquery_nulls", &[], "SELECT (k, s) IN (SELECT 1, 3) FROM a"),
     ("recursive_cte_cursor", &[],
         "WITH RECURSIVE w(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM w WHERE i < 3) SELECT * FROM \
          (SELECT count(*) FROM w AS a WHERE (i, 1) IS NOT ( \
          (WITH r(x, y) AS (SELECT i, 2 FROM w WHERE i < a.i ORDER BY 2, 1 LIMIT 1) SELECT x FROM r), \
          (WITH s(x, y) AS (SELECT i, 2 FROM w WHERE i < a.i ORDER BY 2, 1 LIMIT 1) SELECT y FROM s)))"),
-    ("when_hash_join",
-        &["CREATE TRIGGER g AFTER INSERT ON log WHEN (SELECT count(*) FROM a JOIN b ON a.k = b.k) BEGIN SELECT 1; END;"],
-        "INSERT INTO log VALUES (1), (2)"),
 ];
 
 #[test]

@@ -16,9 +16,6 @@ const MIN_ROWS: u64 = 512;
 /// The number of rows from which it prefers a single lookup in a unique index.
 const MIN_TINY_ROWS: u64 = 4;
 
-/// SQLite's threshold for a skip-scan: the average number of rows with the same value in the skipped column.
-pub(crate) const MIN_SKIPPED_ROWS: f64 = 18.0;
-
 /// Returns the query to run instead of the one by which the engine loads the statistics. It adds a last row for each
 /// table, which sets the row count. A proper prefix of an index has at least two rows per value.
 pub fn adjusted_query(sql: &str) -> Option<String> {
@@ -34,7 +31,8 @@ pub fn adjusted_query(sql: &str) -> Option<String> {
 
 /// Returns the number of rows of a table that ANALYZE has counted. Only an index tells that of a small table exactly.
 pub(crate) fn row_count(table: &str, schema: &Schema) -> Option<f64> {
-    let statistics = schema.analyze_stats.table_stats(MAIN, table)?;
+    let all = Some(&schema.analyze_stats).filter(|it| !it.tables.is_empty())?;
+    let statistics = all.table_stats(MAIN, table)?;
     let indexes = schema.get_indices(MAIN, table);
     let complete = indexes.filter(|index| index.where_clause.is_none());
     let counts = complete.filter_map(|index| entries(index, schema));

@@ -210,7 +210,7 @@ impl<'t> Arms<'t> {
         {
             *distinctness = Some(Distinctness::Distinct);
         }
-        // Any LIMIT keeps the order. The rules for index order expect a query to stop early unless it is a bare `-1`.
+        // Any LIMIT keeps the order. The choice of access paths expects a query to stop early unless it is a bare `-1`.
         let rows = match &self.rows {
             Some(rows) if arm.is_limited => Box::new(rows.clone()),
             _ if self.has_limit => properties::bracketed(*unlimited()),

@@ -1,10 +1,8 @@
 //! The ways to read a condition as a test that an index can serve.
 
-use ferrolite_sql_bytecode::CollationSeq;
-use ferrolite_sql_syntax::ast::row_values;
-use turso_parser::ast::{Expr, LikeOperator, Literal, Operator};
+use turso_parser::ast::{Expr, Literal, Operator};
 
-use super::may_have_prefix;
+use super::not_null_operand;
 
 /// The assumed number of rows of a subquery after IN.
 const LISTED: u32 = 25;
@@ -13,6 +11,7 @@ const LISTED: u32 = 25;
 pub(crate) enum Test {
     Equal,
     Null,
+    NotNull,
     /// IN, with this many values.
     List(u32),
     Above,
@@ -25,7 +24,7 @@ impl Test {
         match self {
             Self::Equal | Self::Null => Some(1),
             Self::List(count) => Some(count),
-            Self::Above | Self::Below => None,
+            Self::NotNull | Self::Above | Self::Below => None,
         }
     }
 }
@@ -34,12 +33,10 @@ impl Test {
 pub(crate) struct Comparison<'a> {
     pub(crate) operand: &'a Expr,
     pub(crate) test: Test,
-    /// The values that the operand is compared with, unless they come from a subquery or a pattern.
+    /// The values that the operand is compared with, unless they come from a subquery.
     pub(crate) values: &'a [Box<Expr>],
     /// The value is written first.
     pub(crate) is_swapped: bool,
-    /// The collation, if the operands do not determine it.
-    pub(crate) collation: Option<CollationSeq>,
 }
 
 impl<'a> Comparison<'a> {
@@ -49,7 +46,6 @@ impl<'a> Comparison<'a> {
             test,
             values,
             is_swapped: false,
-            collation: None,
         }
     }
 }
@@ -92,37 +88,15 @@ pub(crate) fn comparisons(condition: &Expr) -> Vec<Comparison<'_>> {
     }
 }
 
-/// Like [`comparisons`], and also reads a test for NULL, a pattern, and each column of a row before IN.
+/// Like [`comparisons`], and also reads the tests for NULL.
 pub(crate) fn index_tests(condition: &Expr) -> Vec<Comparison<'_>> {
-    let of = |operand, test| Comparison::new(operand, test, &[]);
-    match condition {
-        Expr::IsNull(operand) => vec![of(&**operand, Test::Null)],
+    let (operand, test) = match condition {
+        Expr::IsNull(operand) => (&**operand, Test::Null),
         Expr::Binary(operand, Operator::Is, null) if **null == Expr::Literal(Literal::Null) => {
-            vec![of(operand, Test::Null)]
+            (&**operand, Test::Null)
         }
-        // A later rule adds the range of the prefix.
-        Expr::Like {
-            lhs,
-            not: false,
-            op: op @ (LikeOperator::Like | LikeOperator::Glob),
-            rhs,
-            ..
-        } if may_have_prefix(rhs) => {
-            let collation = Some(match op {
-                LikeOperator::Like => CollationSeq::NoCase,
-                _ => CollationSeq::Binary,
-            });
-            let bound = |test| Comparison {
-                collation,
-                ..of(lhs, test)
-            };
-            vec![bound(Test::Above), bound(Test::Below)]
-        }
-        Expr::InSelect {
-            lhs, not: false, ..
-        } if let Some(row) = row_values::values(lhs) => {
-            row.iter().map(|it| of(it, Test::List(LISTED))).collect()
-        }
-        _ => comparisons(condition),
-    }
+        _ if let Some(operand) = not_null_operand(condition) => (operand, Test::NotNull),
+        _ => return comparisons(condition),
+    };
+    vec![Comparison::new(operand, test, &[])]
 }

@@ -27,14 +27,22 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
 }
 
 fn subquery(condition: &Expr, scope: &Scope<'_>) -> Option<Expr> {
-    let Expr::InList { lhs, not, rhs } = condition else {
+    let Expr::InList { lhs, not, .. } = condition else {
         return None;
     };
     let is_filter = matches!(**lhs, Expr::Binary(..) | Expr::FunctionCall { .. }) || {
         let column = own_column(lhs, scope)?;
         column.source.table()?.btree().is_some() && (*not || !column.leads_index(scope.schema))
     };
-    (is_filter && rhs.len() >= MIN_VALUES && rhs.iter().all(|it| is_value(it))).then(|| {
+    is_filter.then(|| as_subquery(condition))?
+}
+
+/// Returns a long list of values as a subquery.
+pub(crate) fn as_subquery(condition: &Expr) -> Option<Expr> {
+    let Expr::InList { lhs, not, rhs } = condition else {
+        return None;
+    };
+    (rhs.len() >= MIN_VALUES && rhs.iter().all(|it| is_value(it))).then(|| {
         let rows = rhs.iter().map(|value| vec![value.clone()]);
         let values = alone(OneSelect::Values(rows.collect()));
         Expr::in_select((**lhs).clone(), *not, values)

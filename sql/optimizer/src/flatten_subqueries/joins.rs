@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use ferrolite_sql_syntax::ast::patterns::is_column;
 use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -98,14 +99,17 @@ pub(crate) fn add_compared(condition: Option<&Expr>, tables: &mut HashSet<String
             _ => Vec::from_iter(in_operand(part)),
         };
         let rejected = operands.into_iter().filter_map(null_with);
-        tables.extend(rejected.map(str::to_owned));
+        tables.extend(rejected.filter_map(|it| match it {
+            Expr::Qualified(table, _) => Some(table.as_str().to_owned()),
+            _ => None,
+        }));
     }
 }
 
-/// Returns a table for whose row of NULLs an operand is NULL.
-fn null_with(operand: &Expr) -> Option<&str> {
+/// Returns a column whose NULL makes an operand NULL.
+pub(crate) fn null_with(operand: &Expr) -> Option<&Expr> {
     match unwrapped(operand) {
-        Expr::Qualified(table, _) => Some(table.as_str()),
+        column if is_column(column) => Some(column),
         Expr::Collate(inner, _) => null_with(inner),
         Expr::FunctionCall { name, args, .. } => {
             let mut strict = ["lower", "upper"].into_iter();

@@ -12,13 +12,13 @@ use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::Select;
 
-use super::join_order_for_limit::ordered_path;
-use super::query::{self, Key, Query};
+use crate::access_paths::plan::ends_early;
+use crate::access_paths::query::{self, Key, Query};
 
 pub(crate) fn rewrite(select: &mut Select, outer: &Scope<'_>) -> Result {
     if select.order_by.is_empty()
         && clauses::group_by(&select.body.select).is_some_and(|it| it.exprs.len() > 1)
-        && let Some(positions) = query::analyse_terms(select, outer, positions)?
+        && let Some(positions) = query::analyse(select, outer, positions)
         && let Some(group_by) = clauses::group_by_mut(&mut select.body.select)
     {
         let terms = positions
@@ -32,18 +32,22 @@ pub(crate) fn rewrite(select: &mut Select, outer: &Scope<'_>) -> Result {
 /// Returns the written positions of the terms in their new order.
 fn positions(query: &Query<'_>) -> Option<Vec<usize>> {
     let written: Vec<Key<'_>> = query.group_terms().collect::<Option<_>>()?;
-    let has_index = |keys: &[Key<'_>]| {
-        ordered_path(query, keys, keys.len()).is_some_and(|(_, order)| order.is_complete)
-    };
-    if has_index(&written) {
+    if !query.stops_early || ends_early(query, &written) {
         return None;
     }
-    let table = written.first()?.table;
-    let paths = query.paths(table, &query.tables.get(table)?.filters, |_| false);
-    paths.iter().find_map(|path| {
+    let table = query.tables.get(written.first()?.table)?;
+    table.indexes.iter().find_map(|index| {
         let mut terms: Vec<_> = written.iter().copied().enumerate().collect();
-        terms.sort_by_key(|(_, key)| path.position(key));
+        // The rowid follows the columns of an index.
+        let position = |key: &Key<'_>| {
+            index
+                .columns
+                .iter()
+                .take_while(|it| table.operand(it) != key.operand)
+                .count()
+        };
+        terms.sort_by_key(|(_, key)| position(key));
         let (positions, keys): (Vec<usize>, Vec<Key<'_>>) = terms.into_iter().unzip();
-        has_index(&keys).then_some(positions)
+        ends_early(query, &keys).then_some(positions)
     })
 }

@@ -12,7 +12,7 @@
 //! list or each row of another table. If the enclosing loop provides the earlier keys and they are unique, the two loops
 //! end together.
 //!
-//! The rule replaces the call that [`mark_sort_keys`](super::mark_sort_keys) has added. It takes the index, its
+//! The rule replaces the marker that [`access_paths`](crate::access_paths::impose) has added. It takes the index, its
 //! collations and the range from the program, and so does not depend on the plan that the engine was expected to choose.
 
 use std::ops::Range;

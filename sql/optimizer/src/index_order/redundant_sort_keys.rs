@@ -15,7 +15,7 @@ use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
 use turso_parser::ast::{Expr, Operator, Select};
 
-use super::query::{self, Key, Operand, Query, Test};
+use crate::access_paths::query::{self, Key, Operand, Query, Test};
 use crate::conditions::conjuncts;
 
 #[derive(Default)]
@@ -26,9 +26,10 @@ pub(crate) struct RedundantSortKeys {
 
 impl Visitor for RedundantSortKeys {
     fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        if may_apply(select)
+        if query::has_limit(select)
+            && may_apply(select)
             && let Some((sorted, grouped)) =
-                query::analyse_terms(select, outer, |it| Some(needed(it)))?
+                query::analyse(select, outer, |it| it.is_limited.then(|| needed(it)))
         {
             self.done += retain(&mut select.order_by, &sorted);
             if let Some(group_by) = clauses::group_by_mut(&mut select.body.select)
@@ -77,12 +78,14 @@ fn needed(query: &Query<'_>) -> (Vec<bool>, Vec<bool>) {
 
 /// Whether a key is a column of a stored table, and all rows of the result tie in it.
 fn is_constant(query: &Query<'_>, key: &Key<'_>) -> bool {
-    let table = query.tables.get(key.table).filter(|it| it.table.is_some());
-    let mut terms = table.into_iter().flat_map(|it| &it.filters.terms);
+    let table = query
+        .tables
+        .get(key.table)
+        .filter(|it| it.table.is_some() && !it.is_left);
+    let mut terms = table.into_iter().flat_map(|it| &it.terms);
     !matches!(key.operand, Operand::Expr(_))
         && terms.any(|term| {
-            let is_equal =
-                term.test == Test::Equal && term.is_given && term.collation == key.collation;
+            let is_equal = term.is_given() && term.collation == key.collation;
             term.operand == key.operand && (is_equal || term.test == Test::Null)
         })
 }

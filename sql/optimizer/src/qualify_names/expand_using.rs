@@ -73,6 +73,10 @@ impl Names<'_> {
             if !is_natural && !matches!(join.constraint, Some(JoinConstraint::Using(_))) {
                 continue;
             }
+            // The engine reports the error of a NATURAL join with ON or USING.
+            if is_natural && join.constraint.is_some() {
+                return ambiguous();
+            }
             frame.merge(first, right, join);
             let (Some([right]), false) = (frame.sources.get(right..), is_one_sided) else {
                 return ambiguous();

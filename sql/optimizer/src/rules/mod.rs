@@ -27,9 +27,8 @@ pub fn rewrite(round: Round, input: &mut Rewrite<'_>) -> Result {
         Round::Structure => rule::run_unrolled(rewrites::STRUCTURE, input, trace),
         Round::Indexes => rule::run_unrolled(rewrites::INDEXES, input, trace),
         Round::Groups => rule::run_unrolled(rewrites::GROUPS, input, trace),
-        Round::Order => rule::run_unrolled(rewrites::ORDER, input, trace),
         Round::Final => rule::run_unrolled(rewrites::FINAL, input, trace),
-        Round::Expressions | Round::Writes => Ok(()),
+        Round::Expressions | Round::Order | Round::Writes => Ok(()),
     }
 }
 
@@ -54,9 +53,8 @@ pub fn rewrites_of(round: Round) -> impl Iterator<Item = RuleInfo> {
         Round::Structure => rewrites::STRUCTURE,
         Round::Indexes => rewrites::INDEXES,
         Round::Groups => rewrites::GROUPS,
-        Round::Order => rewrites::ORDER,
         Round::Final => rewrites::FINAL,
-        Round::Expressions | Round::Writes => &[],
+        Round::Expressions | Round::Order | Round::Writes => &[],
     };
     rules.iter().map(Rule::info)
 }

@@ -11,42 +11,23 @@ use ferrolite_sql_syntax::stage::rewrite::Owner;
 use turso_parser::ast::Select;
 
 use super::Rewrite;
-use crate::access_paths::{in_search, narrow_index};
-use crate::conditions::single_table::{Choose, choose_indexes};
 use crate::conditions::{
-    expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, not_null_range,
-    or_to_in, partial_index_condition, pattern_range, prefer_range_index, row_in_subquery,
-    row_value_conditions, skip_scan,
+    keyset_bound, long_in_list, normalize_conditions, or_to_in, partial_index_condition,
+    pattern_range, row_in_subquery, row_value_conditions,
 };
 use crate::index_order::{
-    composite_index, group_by_index, group_by_rowid, join_order_for_limit, mark_sort_keys,
-    prefer_partial_index, recursive_index, redundant_sort_keys, scalar_subquery_limit,
+    group_by_index, group_by_rowid, redundant_sort_keys, scalar_subquery_limit,
 };
 use crate::join_order::{correlated_joins, update_from};
 use crate::search_queries::{self, match_spellings};
 use crate::subqueries::{
-    keep_correlated_exists, keep_correlated_subquery, min_max_seek, prefer_in_subquery,
-    subqueries_of_changes,
+    keep_correlated_exists, keep_correlated_subquery, min_max_seek, subqueries_of_changes,
 };
-use crate::{interrupt_points, prefer_filter_index, subquery_per_group};
-
-/// Returns whether an optimized query may have a LIMIT, as written or pushed into a subquery or an arm.
-#[inline]
-fn may_stop_early(it: &Rewrite<'_>) -> bool {
-    (it.own.limited || it.features.subqueries || it.features.compound) && it.optimizes()
-}
+use crate::{access_paths, interrupt_points, subquery_per_group};
 
 /// Returns whether the statement's queries on virtual tables can be planned now.
 fn can_plan_searches(it: &Rewrite<'_>) -> bool {
     !it.outlives_schema() && (!it.is_definition() || it.features.has_query())
-}
-
-/// Adds the INDEXED BY or NOT INDEXED that `choose` returns. A command of a trigger cannot have those.
-fn name_indexes(it: &mut Rewrite<'_>, choose: Choose) -> Result {
-    match it.optimizes_client_statement() {
-        true => choose_indexes(it.stmt, it.scope, choose),
-        false => Ok(()),
-    }
 }
 
 /// Runs a rule for each query, after its subqueries.
@@ -135,7 +116,8 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
         name: "optimizer",
         kind: Optimization,
         applies: |it| {
-            (it.features.subqueries || it.own.join || it.features.right_join) && it.optimizes()
+            (it.features.subqueries || it.own.complex_join || it.features.right_join)
+                && it.optimizes()
         },
         apply: |it| crate::rewrite(it.stmt, it.scope, it.measured, it.trace),
     },
@@ -143,7 +125,7 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
         name: "correlated_joins",
         kind: Optimization,
         applies: |it| {
-            (it.features.subqueries || it.own.join)
+            (it.features.subqueries || it.own.complex_join)
                 && correlated_joins::may_apply(it.stmt)
                 && it.optimizes()
         },
@@ -175,7 +157,7 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
             it.extend()
         },
     },
-    // This rule and the next three follow the optimizer, which replaces views with their tables.
+    // This rule and the next two follow the optimizer, which replaces views with their tables.
     Rule {
         name: "row_in_subquery",
         kind: Optimization,
@@ -196,12 +178,6 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
         kind: Optimization,
         applies: |it| it.features.has_queries && it.features.aggregates.aggregate && it.optimizes(),
         apply: |it| it.visit(keep_correlated_subquery::KeepCorrelated),
-    },
-    Rule {
-        name: "prefer_in_subquery",
-        kind: Optimization,
-        applies: |it| it.features.in_subquery && it.optimizes(),
-        apply: |it| prefer_in_subquery::rewrite(it.stmt, it.scope),
     },
     // This rule and the next two follow the optimizer, which brings conditions to the tables whose indexes they need.
     Rule {
@@ -233,104 +209,32 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
         apply: |it| partial_index_condition::rewrite(it.stmt, it.scope),
     },
     Rule {
-        name: "not_null_range",
+        name: "update_from_conditions",
         kind: Optimization,
-        applies: |it| it.own.conditions.not_null && it.optimizes(),
-        apply: |it| not_null_range::rewrite(it.stmt, it.scope),
-    },
-    // After the rules that flatten the subqueries in FROM.
-    Rule {
-        name: "update_from_indexes",
-        kind: Optimization,
-        applies: |it| update_from::may_apply(it.stmt) && it.optimizes(),
+        applies: |it| it.features.has_query() && update_from::may_apply(it.stmt) && it.optimizes(),
         apply: |it| update_from::rewrite(it.stmt, it.scope),
     },
 ];
 
 pub(super) const INDEXES: &[Rule<Rewrite<'static>>] = &[
-    // After the rules that add conditions for indexes.
-    Rule {
-        name: "recursive_index",
-        kind: Optimization,
-        applies: |it| it.own.compound_join && it.optimizes(),
-        apply: |it| recursive_index::rewrite(it.stmt, it.scope),
-    },
-    // After the rules that add conditions for indexes. Before `prefer_filter_index`, which respects its choice.
-    Rule {
-        name: "join_order_for_limit",
-        kind: Optimization,
-        applies: |it| may_stop_early(it),
-        apply: |it| it.visit(join_order_for_limit::JoinOrderForLimit::default()),
-    },
-    // After the optimizer: a flattened view may have brought the condition.
-    Rule {
-        name: "prefer_filter_index",
-        kind: Optimization,
-        applies: |it| it.optimizes() && (it.own.sorted || it.features.subqueries),
-        apply: |it| each_query(it, prefer_filter_index::rewrite),
-    },
-    Rule {
-        name: "narrow_index",
-        kind: Optimization,
-        applies: |it| it.own.rival_indexes && it.optimizes(),
-        apply: |it| narrow_index::rewrite(it.stmt, it.scope),
-    },
-    // After `prefer_filter_index`, which would keep the new list from being searched.
     Rule {
         name: "or_to_in",
         kind: Optimization,
         applies: |it| it.own.conditions.or && it.optimizes(),
         apply: |it| or_to_in::rewrite(it.stmt, it.scope),
     },
-    // After the rules that add ranges and lists. The next rules respect its choice.
+    // After the rules that add conditions or change sort keys.
     Rule {
-        name: "composite_index",
+        name: "access_paths",
         kind: Optimization,
         applies: |it| {
-            it.schema_has.composite_indexes
-                && it.optimizes()
-                && it.own.conditions.searches(it.stmt, it.scope.schema)
+            let may_be_limited = it.own.limited || it.features.subqueries || it.features.compound;
+            it.optimizes()
+                && (it.own.join
+                    || may_be_limited
+                    || it.own.conditions.searches(it.stmt, it.scope.schema))
         },
-        apply: |it| {
-            let is_command = !it.optimizes_client_statement();
-            if composite_index::rewrite(it.stmt, it.scope, is_command)? {
-                it.extend()?;
-            }
-            Ok(())
-        },
-    },
-    // This rule and the next two follow those that add ranges.
-    Rule {
-        name: "prefer_range_index",
-        kind: Optimization,
-        applies: |it| it.own.conditions.range || it.own.conditions.pattern,
-        apply: |it| name_indexes(it, prefer_range_index::choose),
-    },
-    Rule {
-        name: "skip_scan",
-        kind: Optimization,
-        applies: |it| {
-            !it.scope.schema.analyze_stats.tables.is_empty()
-                && it.own.conditions.searches(it.stmt, it.scope.schema)
-        },
-        apply: |it| name_indexes(it, skip_scan::choose),
-    },
-    Rule {
-        name: "expression_in_subquery",
-        kind: Optimization,
-        applies: |it| it.features.expression_index && it.features.in_subquery,
-        apply: |it| name_indexes(it, expression_in_subquery::choose),
-    },
-    // After the rules that choose an index by the conditions, to which it adds one.
-    Rule {
-        name: "in_search",
-        kind: Optimization,
-        applies: |it| {
-            it.features.in_subquery
-                && !it.scope.schema.analyze_stats.tables.is_empty()
-                && it.optimizes()
-        },
-        apply: |it| in_search::rewrite(it.stmt, it.scope),
+        apply: access_paths::rewrite,
     },
     // The subqueries that it adds refer to no table, so the rules for subqueries need not see them.
     Rule {
@@ -352,27 +256,6 @@ pub(super) const GROUPS: &[Rule<Rewrite<'static>>] = &[Rule {
     },
     apply: |it| it.visit(subquery_per_group::SubqueryPerGroup::new()),
 }];
-
-pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
-    // After `without_rowid_order`, which adds an ORDER BY.
-    Rule {
-        name: "prefer_partial_index",
-        kind: Optimization,
-        applies: |it| {
-            !it.scope.schema.analyze_stats.tables.is_empty()
-                && it.optimizes()
-                && it.own.conditions.searches(it.stmt, it.scope.schema)
-        },
-        apply: |it| each_query(it, prefer_partial_index::rewrite),
-    },
-    // After the rules that move conditions or change sort keys.
-    Rule {
-        name: "mark_sort_keys",
-        kind: Optimization,
-        applies: |it| may_stop_early(it),
-        apply: |it| it.visit(mark_sort_keys::MarkSortKeys),
-    },
-];
 
 /// It also runs with the optimizer off.
 pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {

@@ -19,11 +19,9 @@ use turso_parser::ast::{
 };
 
 use super::filters::{self, Filter, Kind};
-use super::join_order::{self, Step};
+use super::join_order;
 use super::normalize;
-
-/// A bit set of tables, by their written position.
-pub(super) type Set = u128;
+pub(super) use crate::access_paths::query::Set;
 
 /// The engine rejects a join with more tables than there are bits.
 pub(super) fn bit(table: usize) -> Set {
@@ -150,8 +148,9 @@ impl<'a> Join<'a> {
         from: &mut FromClause,
         condition: Option<&mut Option<Box<Expr>>>,
     ) -> Result {
-        self.analyze(from, condition.as_ref().and_then(|it| it.as_deref()))?;
-        let steps = join_order::choose(&self)?;
+        let written = condition.as_ref().and_then(|it| it.as_deref());
+        self.analyze(from, written)?;
+        let steps = join_order::choose(&self, from, written);
         self.push_filters(&steps);
         let last_on = from
             .joins
@@ -326,34 +325,34 @@ impl<'a> Join<'a> {
     }
 
     /// Moves the filters that are usable in this order from the terms to the requests, and drops the other filters.
-    pub(super) fn push_filters(&mut self, steps: &[Step]) {
+    pub(super) fn push_filters(&mut self, steps: &[usize]) {
         let mut before = 0;
-        for step in steps {
-            let Some(table) = self.tables.get(step.table) else {
+        for &step in steps {
+            let Some(table) = self.tables.get(step) else {
                 continue;
             };
             let usable: Vec<Filter> = table.usable(before).into_iter().cloned().collect();
             for filter in &usable {
                 let Some(at) = filter.term else { continue };
                 let on = self.terms.get(at).and_then(|term| term.on);
-                let rowid = table.rowid().filter(|_| self.sees_null_row(on, step.table));
+                let rowid = table.rowid().filter(|_| self.sees_null_row(on, step));
                 let has_row = rowid.map(|it| Expr::NotNull(Box::new(it)));
                 if let Some(term) = self.terms.get_mut(at) {
                     term.condition = filter.residual.clone().or(has_row);
                 }
             }
-            if let Some(table) = self.tables.get_mut(step.table) {
+            if let Some(table) = self.tables.get_mut(step) {
                 table.request = usable.iter().flat_map(|it| it.items.clone()).collect();
                 table.filters = usable;
             }
-            before |= bit(step.table);
+            before |= bit(step);
         }
     }
 
     /// Writes the requests, the order and the remaining terms to the AST.
     pub(super) fn finish(
         self,
-        steps: &[Step],
+        steps: &[usize],
         from: &mut FromClause,
         condition: &mut Option<Box<Expr>>,
     ) {
@@ -393,7 +392,7 @@ impl<'a> Join<'a> {
             member.write_request(&mut table.table);
         }
         if !self.is_fixed {
-            tables.sort_by_key(|(at, _)| steps.iter().position(|step| step.table == *at));
+            tables.sort_by_key(|(at, _)| steps.iter().position(|step| step == at));
         }
         if let Some(joined) = properties::joined(tables.into_iter().map(|it| it.1).collect()) {
             *from = joined;

@@ -12,7 +12,6 @@ use turso_parser::ast::{Expr, OneSelect, ResultColumn, SortOrder, SortedColumn};
 
 use super::filters::Kind;
 use super::join::{self, Join};
-use super::join_order::Step;
 use super::string;
 
 /// Returns the table and the order of its rows that would satisfy ORDER BY. `columns` is the result without `*`.
@@ -68,11 +67,9 @@ fn key(term: &SortedColumn, columns: &[ResultColumn], join: &Join<'_>) -> Option
 pub(super) fn push(
     (table, order): (usize, Order),
     join: &mut Join<'_>,
-    steps: &[Step],
+    steps: &[usize],
 ) -> Result<bool> {
-    let is_preserved = !join.is_fixed
-        && steps.first().is_some_and(|it| it.table == table)
-        && !join.has_subqueries()?;
+    let is_preserved = !join.is_fixed && steps.first() == Some(&table) && !join.has_subqueries()?;
     let Some(table) = join.tables.get_mut(table).filter(|_| is_preserved) else {
         return Ok(false);
     };
@@ -89,7 +86,7 @@ pub(super) fn push(
 pub(super) fn push_extreme(
     columns: &[ResultColumn],
     join: &mut Join<'_>,
-    steps: &[Step],
+    steps: &[usize],
 ) -> Result {
     if let ([ResultColumn::Expr(expr, _)], [_]) = (columns, &*join.tables)
         && join.terms.iter().all(|term| term.condition.is_none())

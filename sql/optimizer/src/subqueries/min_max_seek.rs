@@ -38,9 +38,9 @@ use turso_parser::ast::{
 };
 
 use super::columns::{self, References, own};
+use crate::access_paths::cost::MAX_EXCESS;
 use crate::access_paths::statistics;
 use crate::conditions::{conjuncts_of, in_operand, lower_bound};
-use crate::index_order::join_order_for_limit::MAX_EXCESS;
 
 /// The result column of the inner query.
 const VALUE: &str = "ferrolite_extreme";

@@ -4,11 +4,10 @@ use std::collections::HashSet;
 
 use turso_parser::ast::{
     Expr, FromClause, GroupBy, Indexed, JoinOperator, Literal, OneSelect, QualifiedName,
-    ResultColumn, Select, SelectTable, Stmt, With,
+    ResultColumn, Select, SelectTable, Stmt,
 };
 
-use super::scope::Scope;
-use super::{from_clause, patterns, properties};
+use super::{from_clause, properties};
 
 /// Returns the arms of a compound query, or the only arm of a simple one.
 pub fn arms(query: &Select) -> impl Iterator<Item = &OneSelect> + Clone {
@@ -124,53 +123,5 @@ pub fn filtered_target(stmt: &Stmt) -> Option<(&QualifiedName, &Expr)> {
             ..
         } => Some((tbl_name, where_clause.as_deref()?)),
         _ => None,
-    }
-}
-
-/// An UPDATE or DELETE that has a WHERE and no FROM, and for whose table no index has been chosen.
-pub struct Change<'a> {
-    pub with: Option<&'a With>,
-    pub table: &'a QualifiedName,
-    pub indexed: &'a mut Option<Indexed>,
-    pub condition: &'a mut Expr,
-}
-
-impl<'a> Change<'a> {
-    pub fn of(stmt: &'a mut Stmt) -> Option<Self> {
-        let (with, table, indexed, condition) = match stmt {
-            Stmt::Update(it) if it.from.is_none() => (
-                &it.with,
-                &it.tbl_name,
-                &mut it.indexed,
-                &mut it.where_clause,
-            ),
-            Stmt::Delete {
-                with,
-                tbl_name,
-                indexed,
-                where_clause,
-                ..
-            } => (&*with, &*tbl_name, indexed, where_clause),
-            _ => return None,
-        };
-        let change = Self {
-            with: with.as_ref(),
-            table,
-            indexed,
-            condition: condition.as_deref_mut()?,
-        };
-        change.indexed.is_none().then_some(change)
-    }
-
-    /// Like [`of`](Self::of), but not for a statement with an OR clause, where the order of the rows decides which of
-    /// them are changed.
-    pub fn in_any_order(stmt: &'a mut Stmt) -> Option<Self> {
-        let is_free = patterns::or_conflict(stmt).is_none();
-        Self::of(stmt).filter(|_| is_free)
-    }
-
-    /// Returns a scope with the table.
-    pub fn scope<'s>(&self, outer: &'s Scope<'s>) -> Scope<'s> {
-        Scope::for_target(self.table, outer)
     }
 }

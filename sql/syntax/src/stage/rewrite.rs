@@ -31,7 +31,7 @@ pub enum Round {
     Indexes,
     /// Separates compound queries, groups and windows from their subqueries.
     Groups,
-    /// Completes joins and common table expressions, and then chooses the order of rows.
+    /// Completes joins and common table expressions.
     Order,
     /// Fixes the order in which a write visits its rows.
     Writes,

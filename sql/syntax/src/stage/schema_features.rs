@@ -23,8 +23,6 @@ pub struct SchemaFeatures {
     pub without_rowid: bool,
     pub expression_indexes: bool,
     pub partial_indexes: bool,
-    /// A table with a composite index and another one.
-    pub composite_indexes: bool,
     /// A PRIMARY KEY or UNIQUE constraint with `ON CONFLICT REPLACE`.
     pub replace_constraints: bool,
     /// A foreign key that refers to its own table.
@@ -45,7 +43,6 @@ impl SchemaFeatures {
         without_rowid: true,
         expression_indexes: true,
         partial_indexes: true,
-        composite_indexes: true,
         replace_constraints: true,
         self_references: true,
         actions: true,
@@ -91,8 +88,6 @@ impl SchemaFeatures {
             without_rowid: any_table(&|table| !has_rowid(table)),
             expression_indexes: keys.any(|key| key.expr.is_some()),
             partial_indexes: schema.indexes(MAIN).any(|it| it.where_clause.is_some()),
-            composite_indexes: (schema.indexes(MAIN).filter(|it| it.columns.len() > 1))
-                .any(|it| schema.get_indices(MAIN, &it.table_name).nth(1).is_some()),
             replace_constraints: any_table(&|table| table.rowid_alias_conflict_clause == replace)
                 || schema
                     .indexes(MAIN)

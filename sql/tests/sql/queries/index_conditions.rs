@@ -5,20 +5,18 @@ use ferrolite_sql::{Session, Step, ValueRef};
 
 use crate::support::{open, run};
 
-const RULES: [&str; 14] = [
-    "expression_in_subquery",
+const RULES: [&str; 12] = [
+    "access_paths",
     "keyset_bound",
     "long_in_list",
     "normalize_conditions",
     "or_to_in",
     "partial_index_condition",
     "pattern_range",
-    "prefer_range_index",
     "ranges_for_join_order",
     "row_in_subquery",
     "row_value_conditions",
     "seek_past_rejected_rows",
-    "skip_scan",
     "stream_or_branches",
 ];
 

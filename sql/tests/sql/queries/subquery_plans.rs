@@ -103,7 +103,7 @@ fn in_does_not_see_the_changes_of_its_statement() {
 #[test]
 fn a_key_in_a_subquery_finds_the_rows() {
     check(
-        "prefer_in_subquery",
+        "access_paths",
         FEW,
         "SELECT sum(at) FROM t WHERE gone IS NULL AND id IN (SELECT t_id FROM u WHERE kind = 7)
         SELECT sum(at) FROM t WHERE kind = 1 AND id IN (SELECT t_id FROM u WHERE kind = 7)
@@ -221,7 +221,7 @@ fn exists_stops_at_the_first_match_of_an_inequality() {
 #[test]
 fn changes_search_for_values_that_are_not_null() {
     check(
-        "not_null_range",
+        "access_paths",
         FEW,
         "UPDATE t SET name = '' WHERE gone IS NOT NULL
         DELETE FROM t WHERE NOT (gone IS NULL)",

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_functions::Collation;
 use ferrolite_sql_runtime::MAIN;
-use limbo_core::schema::{Schema, Table};
+use limbo_core::schema::{Column, Schema, Table};
 use turso_parser::ast::Name;
 
 use super::affinity::ValueType;
@@ -246,8 +246,12 @@ impl Source {
 
     /// Returns the position of the column with this name.
     pub fn position(&self, name: &str) -> Option<usize> {
-        self.names()
-            .position(|column| column.eq_ignore_ascii_case(name))
+        let is_it = |column: &str| column.eq_ignore_ascii_case(name);
+        match &self.columns {
+            Columns::Of(table) => (table.columns().iter())
+                .position(|it| is_it(it.name.as_deref().unwrap_or_default())),
+            Columns::Made(outputs) => outputs.iter().position(|it| is_it(&it.name)),
+        }
     }
 
     /// Returns the columns that `*` expands to. With `shared`, omits those that USING has merged.
@@ -364,8 +368,8 @@ impl ResolvedColumn<'_> {
     /// Whether the column is the rowid or its alias.
     pub fn is_rowid(&self) -> bool {
         self.source.table().is_some_and(|table| {
-            let column = table.get_column_by_name(self.name());
-            column.is_none_or(|(_, column)| column.is_rowid_alias())
+            let column = self.column.and_then(|at| table.columns().get(at));
+            column.is_none_or(Column::is_rowid_alias)
         })
     }
 
