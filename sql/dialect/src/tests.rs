@@ -36,7 +36,12 @@ pub(crate) fn database(schema: &[&str]) -> Arc<Connection> {
 
 /// Returns the SQL that is compiled for a statement.
 pub(crate) fn rewritten(connection: &Arc<Connection>, sql: &str) -> String {
+    rewritten_with(connection, sql, true)
+}
+
+fn rewritten_with(connection: &Arc<Connection>, sql: &str, optimizes: bool) -> String {
     let client = super::SessionContext::new(Arc::clone(connection), Arc::default());
+    set_optimizer(&client, optimizes);
     let parse = || limbo_core::Dialect::parse(&super::Dialect, sql);
     let (parsed, _) = crate::with_context(&client, sql.as_ptr().addr(), parse);
     match parsed.unwrap().0 {
@@ -47,10 +52,23 @@ pub(crate) fn rewritten(connection: &Arc<Connection>, sql: &str) -> String {
 
 /// Checks pairs of a statement and its rewritten form.
 pub(crate) fn check(schema: &[&str], pairs: &[(&str, &str)]) {
+    check_with(schema, pairs, true);
+}
+
+/// Like [`check`], without the optimizer.
+pub(crate) fn check_corrections(schema: &[&str], pairs: &[(&str, &str)]) {
+    check_with(schema, pairs, false);
+}
+
+fn check_with(schema: &[&str], pairs: &[(&str, &str)], optimizes: bool) {
     let connection = database(schema);
-    for (sent, compiled) in pairs {
-        assert_eq!(rewritten(&connection, sent), *compiled, "{sent}");
-    }
+    let differences = pairs.iter().filter_map(|(sent, expected)| {
+        let found = rewritten_with(&connection, sent, optimizes);
+        (found != *expected)
+            .then(|| format!("\n    sent {sent:?}\nexpected {expected:?}\n   found {found:?}"))
+    });
+    let differences: String = differences.collect();
+    assert!(differences.is_empty(), "{differences}");
 }
 
 #[test]
@@ -127,7 +145,7 @@ fn a_rowid_is_replaced_by_its_alias() {
         ],
         &[(
             "SELECT a.rowid FROM a JOIN c ON c.rowid = a.oid",
-            "SELECT a.id FROM a CROSS INNER JOIN c WHERE c.rowid = a.id",
+            "SELECT a.id FROM a CROSS INNER JOIN c ON c.rowid = a.id",
         )],
     );
 }
@@ -143,19 +161,19 @@ fn the_first_rows_of_a_join_come_in_the_order_of_an_index() {
         &[
             (
                 "SELECT a.id, k.name FROM a JOIN kind AS k ON k.id = a.kind ORDER BY a.id LIMIT 5",
-                "SELECT a.id, k.name FROM a CROSS INNER JOIN kind AS k WHERE k.id = a.kind ORDER BY a.id LIMIT 5",
+                "SELECT a.id, k.name FROM a NOT INDEXED CROSS INNER JOIN kind AS k ON k.id = a.kind ORDER BY a.id LIMIT 5",
             ),
             (
                 "SELECT a.id, k.name FROM a JOIN kind AS k ON k.id = a.kind ORDER BY a.id",
-                "SELECT a.id, k.name FROM a CROSS INNER JOIN kind AS k WHERE k.id = a.kind ORDER BY a.id",
+                "SELECT a.id, k.name FROM a CROSS INNER JOIN kind AS k ON k.id = a.kind ORDER BY a.id",
             ),
             (
                 "SELECT a.id FROM a JOIN kind AS k ON k.id = a.kind WHERE k.id = ?1 ORDER BY a.id LIMIT 5",
-                "SELECT a.id FROM a JOIN kind AS k ON k.id = a.kind WHERE k.id = ?1 ORDER BY + a.id LIMIT 5",
+                "SELECT a.id FROM kind AS k CROSS INNER JOIN a INDEXED BY a_kind WHERE k.id = ?1 AND k.id = a.kind AND ferrolite_sort_keys (a.id, a.id) ORDER BY a.id LIMIT 5",
             ),
             (
                 "SELECT id FROM a WHERE price = 7 ORDER BY price, id LIMIT 5",
-                "SELECT id FROM a WHERE price = 7 ORDER BY id LIMIT 5",
+                "SELECT id FROM a NOT INDEXED WHERE price = 7 ORDER BY id LIMIT 5",
             ),
         ],
     );

@@ -25,11 +25,11 @@ fn subqueries_are_flattened() {
             ),
             (
                 "SELECT v.*, u.c FROM u JOIN (SELECT id, a + 1 AS d FROM t) AS v ON v.id = u.t_id",
-                "SELECT t.id, t.a + 1 AS d, u.c FROM u CROSS INNER JOIN t WHERE t.id = u.t_id",
+                "SELECT t.id, t.a + 1 AS d, u.c FROM u CROSS INNER JOIN t ON t.id = u.t_id",
             ),
             (
                 "SELECT c FROM (SELECT v.id, c FROM u LEFT JOIN (SELECT t.id, n.w FROM t JOIN n ON n.id = t.a) AS v ON v.id = t_id) WHERE id = 7",
-                "SELECT u.c FROM t CROSS INNER JOIN n CROSS INNER JOIN u WHERE n.id = t.a AND t.id = u.t_id AND t.id = 7 AND u.t_id = 7",
+                "SELECT u.c FROM t CROSS INNER JOIN n CROSS INNER JOIN u WHERE t.id = u.t_id AND t.id = 7 AND n.id = t.a",
             ),
         ],
     );
@@ -44,7 +44,6 @@ fn subqueries_are_kept_if_flattening_changes_rows() {
         "SELECT r, r FROM (SELECT random() AS r FROM t)",
         "SELECT x FROM (SELECT max(a) AS x FROM t)",
         "SELECT * FROM u FULL JOIN (SELECT a FROM t WHERE a = 1) AS v ON v.a = u.t_id",
-        "SELECT * FROM (SELECT b || '' AS x FROM t) AS v JOIN n ON v.x = n.w",
         "SELECT b FROM (SELECT * FROM t) WHERE other = 1",
     ] {
         let (Some(Cmd::Stmt(stmt)), _) = SqliteDialect.parse(sql).unwrap() else {
@@ -52,6 +51,11 @@ fn subqueries_are_kept_if_flattening_changes_rows() {
         };
         assert_eq!(rewritten(&connection, sql), stmt.to_string());
     }
+    // In place of the column, the expression would take the collation of the other side.
+    let sql = "SELECT * FROM (SELECT b || '' AS x FROM t) AS v JOIN n ON v.x = n.w";
+    let compiled = rewritten(&connection, sql);
+    let is_kept = compiled.contains("(SELECT t.b || '' AS x FROM t)");
+    assert!(is_kept && compiled.ends_with("v.x = n.w"), "{compiled}");
 }
 
 /// A condition on a table reaches the subqueries that are joined to it or nested in it.
@@ -62,8 +66,7 @@ fn conditions_propagate_through_equalities() {
         &[
             (
                 "SELECT u.c, v.n FROM u JOIN (SELECT a, count(*) AS n FROM t GROUP BY a) AS v ON v.a = u.t_id WHERE u.t_id IN (7, 8)",
-                "SELECT u.c, v.n FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a IN (7, 8) GROUP BY t.a) AS v CROSS INNER JOIN u \
-                 WHERE v.a = u.t_id AND + (u.t_id IN (7, 8))",
+                "SELECT u.c, v.n FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a IN (7, 8) GROUP BY t.a) AS v CROSS INNER JOIN u WHERE u.t_id IN (7, 8) AND v.a = u.t_id",
             ),
             (
                 "SELECT c FROM u WHERE t_id = 7 AND EXISTS (SELECT 1 FROM (SELECT DISTINCT a FROM t) AS v WHERE v.a = t_id)",
@@ -82,8 +85,7 @@ fn left_joined_subqueries_become_lateral() {
         &[
             (
                 "SELECT u.id, v.w FROM u LEFT JOIN (SELECT t.id, n.w FROM t JOIN n ON n.id = t.a) AS v ON v.id = u.t_id",
-                "SELECT u.id, v.w FROM u LEFT OUTER JOIN LATERAL (SELECT t.id AS id, n.w AS w FROM t CROSS INNER JOIN n WHERE n.id = t.a AND t.id = u.t_id) AS v \
-                 ON v.id = u.t_id",
+                "SELECT u.id, v.w FROM u LEFT OUTER JOIN LATERAL (SELECT t.id AS id, n.w AS w FROM t CROSS INNER JOIN n ON n.id = t.a WHERE t.id = u.t_id) AS v ON v.id = u.t_id",
             ),
             (
                 "SELECT u.id, v.x FROM u LEFT JOIN (SELECT id, upper(b) AS x FROM t) AS v ON u.t_id = v.id AND v.x > 'A'",
@@ -118,9 +120,7 @@ fn pushdown_requires_the_same_affinity() {
             (
                 "SELECT v.n FROM (SELECT t_id, max(c) AS m FROM u GROUP BY t_id) AS o JOIN (SELECT a, count(*) AS n FROM t GROUP BY a) AS v \
                  ON v.a = o.m WHERE o.m = 7",
-                "WITH \"o:once\" AS MATERIALIZED (SELECT * FROM (SELECT u.t_id AS t_id, max (u.c) AS m FROM u GROUP BY u.t_id) AS o WHERE o.m = 7) \
-                 SELECT v.n FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a = 7 GROUP BY t.a) AS v \
-                 CROSS INNER JOIN (VALUES (0)) CROSS INNER JOIN \"o:once\" AS o WHERE v.a = o.m AND o.m = 7",
+                "WITH \"o:once\" AS MATERIALIZED (SELECT * FROM (SELECT u.t_id AS t_id, max (u.c) AS m FROM u GROUP BY u.t_id) AS o WHERE o.m = 7), \"v:once\" AS MATERIALIZED (SELECT * FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a = 7 GROUP BY t.a) AS v WHERE EXISTS (SELECT 1 FROM \"o:once\" AS o WHERE o.m = 7)) SELECT v.n FROM \"o:once\" AS o CROSS INNER JOIN (VALUES (0)) CROSS INNER JOIN \"v:once\" AS v ON v.a = o.m WHERE o.m = 7",
             ),
             (
                 "SELECT x FROM (SELECT b AS x FROM t UNION ALL SELECT w FROM n) AS v WHERE x = ?1",
@@ -168,8 +168,7 @@ fn conditions_that_exclude_each_other_read_nothing() {
         &TABLES,
         &[(
             "SELECT count(*) FROM (SELECT DISTINCT a FROM t WHERE a IN (1, 2)) AS v JOIN u ON u.t_id = v.a WHERE u.t_id = 3",
-            "SELECT count (*) FROM (SELECT DISTINCT t.a AS a FROM t WHERE 0 AND t.a IN (1, 2) AND t.a = 3) AS v CROSS INNER JOIN u \
-             WHERE u.t_id = v.a AND u.t_id = 3",
+            "SELECT count (*) FROM (SELECT DISTINCT t.a AS a FROM t WHERE 0 AND t.a IN (1, 2) AND t.a = 3) AS v CROSS INNER JOIN u ON u.t_id = v.a WHERE u.t_id = 3",
         )],
     );
     let connection = database(&TABLES);
@@ -214,19 +213,19 @@ fn an_index_finds_rows_rather_than_sorts_them() {
         &[
             (
                 "SELECT id FROM u WHERE c = 'x' ORDER BY t_id",
-                "SELECT id FROM u WHERE c = 'x' ORDER BY + t_id",
+                "SELECT id FROM u INDEXED BY u_c WHERE c = 'x' ORDER BY t_id",
             ),
             (
                 "SELECT t_id, count(*) FROM u WHERE c = ?1 GROUP BY t_id",
-                "SELECT t_id, count (*) FROM u WHERE c = ?1 GROUP BY + t_id",
+                "SELECT t_id, count (*) FROM u INDEXED BY u_c WHERE c = ?1 GROUP BY t_id",
             ),
             (
                 "SELECT id FROM u WHERE c > 'x' ORDER BY t_id",
-                "SELECT id FROM u WHERE c > 'x' ORDER BY t_id",
+                "SELECT id FROM u INDEXED BY u_c WHERE c > 'x' ORDER BY t_id",
             ),
             (
                 "SELECT id FROM u WHERE c = 'x' ORDER BY id",
-                "SELECT id FROM u WHERE c = 'x' ORDER BY id",
+                "SELECT id FROM u INDEXED BY u_c WHERE c = 'x' ORDER BY id",
             ),
             (
                 "SELECT b, (SELECT count(*) FROM u WHERE t_id = t.id) FROM t",

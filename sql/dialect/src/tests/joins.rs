@@ -81,9 +81,9 @@ fn a_view_is_built_once() {
     }
 }
 
-/// The optimizer keeps an order that the client specifies, and defers to indexes that only the engine can use.
+/// The optimizer keeps an order and an index that the client specifies.
 #[test]
-fn explicit_order_and_special_indexes_are_respected() {
+fn an_explicit_order_and_index_are_respected() {
     let connection = database(&SCHEMA);
     let around = |join: &str| {
         rewritten(
@@ -93,12 +93,43 @@ fn explicit_order_and_special_indexes_are_respected() {
     };
     let words = around("many AS m CROSS JOIN few AS f ON f.up = m.id WHERE f.id = 1");
     assert!(words.contains("FROM many AS m CROSS"), "{words}");
-    for join in [
-        "many AS m INDEXED BY many_up JOIN few AS f ON f.up = m.up",
-        "few AS g JOIN few AS f ON f.up = g.up",
-    ] {
-        assert!(!around(join).contains("CROSS"), "{join}");
-    }
+    let words = around("many AS m INDEXED BY many_up JOIN few AS f ON f.up = m.id");
+    assert!(words.contains("many AS m INDEXED BY many_up"), "{words}");
+}
+
+/// The engine cannot hash a table for a join with itself.
+#[test]
+fn a_self_join_without_an_index_is_not_quadratic() {
+    let sql = "SELECT count(*) FROM many AS m JOIN many AS n ON n.name = m.name";
+    let cost = cost(&database(&SCHEMA), sql);
+    assert!(cost < 30 * ROWS, "{cost}");
+}
+
+/// A cheaper index that has only the first sort key would read all rows of a tenant.
+#[test]
+fn a_page_is_read_from_the_index_that_has_its_whole_order() {
+    let connection = database(&[
+        "CREATE TABLE sale(tenant INT, id INT, customer INT, note TEXT, PRIMARY KEY (tenant, id))",
+        "CREATE INDEX covering ON sale(tenant, customer, id)",
+        "INSERT INTO sale SELECT value % 2, value, value % 40, '' FROM generate_series(1, 1000)",
+    ]);
+    let sql =
+        "SELECT id, customer FROM sale WHERE (tenant, id) > (0, 9) ORDER BY tenant, id LIMIT 3";
+    let cost = cost(&connection, sql);
+    assert!(cost < ROWS / 4, "{cost}: {}", rewritten(&connection, sql));
+}
+
+#[test]
+fn a_join_starts_with_the_table_that_a_partial_index_narrows() {
+    let connection = database(&[
+        "CREATE TABLE sale(tenant INT, id INT, made INT, state TEXT, UNIQUE (id, tenant))",
+        "CREATE INDEX fresh ON sale(tenant, made) WHERE state = 'new'",
+        "CREATE TABLE line(tenant INT, sale INT, n INT, amount INT, PRIMARY KEY (tenant, sale, n))",
+    ]);
+    let sql = "SELECT amount FROM line AS l JOIN sale AS s ON l.tenant = s.tenant AND l.sale = s.id \
+        WHERE s.tenant = 5 AND s.state = 'new' ORDER BY amount LIMIT 1";
+    let compiled = rewritten(&connection, sql);
+    assert!(compiled.contains("FROM sale AS s"), "{compiled}");
 }
 
 #[test]

@@ -84,6 +84,12 @@ impl<'q> Options<'q> {
         path.used != 0 && !path.is_whole_key && self.all.iter().any(extends)
     }
 
+    /// Whether another loop searches by all conditions that this path does, and provides more of the order.
+    pub(super) fn has_better_order(&self, path: &Path<'q>) -> bool {
+        let mut loops = self.all.iter().filter(|it| matches!(it.way, Way::Loop));
+        loops.any(|it| it.keys > path.keys && !it.skips && path.used & !it.used == 0)
+    }
+
     pub(super) fn least(&self, rows: fn(&Path<'q>) -> f64) -> f64 {
         self.all
             .iter()
@@ -332,6 +338,7 @@ impl<'q> Paths<'q> {
                     (Test::Null, _) if nth > 0 => rows * HALF,
                     (Test::Null, each) => each.unwrap_or(0.0).max(rows * NULLS),
                     (_, Some(each)) => each.min(rows),
+                    (_, None) if nth == 0 && tree.predicate != 0 => rows.min(EQUAL_ROWS * HALF),
                     (_, None) => (rows * FURTHER_EQUALITY).min(EQUAL_ROWS),
                 };
                 seeks *= f64::from(values.max(1));

@@ -10,7 +10,7 @@ use crate::access_paths::{empty_hash_table, unread_table};
 use crate::compounds::merge_compound;
 use crate::conditions::{seek_past_rejected_rows, stream_or_branches};
 use crate::index_order::{distinct_by_index, partial_sort};
-use crate::many_rows::{recursive_queue, window_queues};
+use crate::many_rows::{append_index_entries, recursive_queue, window_queues};
 use crate::subqueries::{adjacent_duplicates, in_existing_index};
 use crate::top_n_sort;
 
@@ -19,6 +19,14 @@ pub(super) const ROUNDS: [&[Rule<Compiled<'static>>]; PROGRAM_ROUNDS] =
     [LAYOUT, LOOPS, LOOKUPS, SUBQUERIES, &[]];
 
 const LAYOUT: &[Rule<Compiled<'static>>] = &[
+    Rule {
+        name: "append_index_entries",
+        kind: Optimization,
+        applies: |it| {
+            it.features.sorter && it.is_optimized && append_index_entries::applies(&it.program)
+        },
+        apply: |it| it.optimize_statement(append_index_entries::edit),
+    },
     // This rule and `distinct_by_index` recognize whole loops, and precede the other edits of queries.
     Rule {
         name: "partial_sort",

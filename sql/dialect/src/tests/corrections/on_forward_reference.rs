@@ -1,10 +1,10 @@
 //! Tests of `on_forward_reference`.
 
-use crate::tests::check;
+use crate::tests::check_corrections;
 
 #[test]
 fn conditions_move_where_their_tables_are_known() {
-    check(
+    check_corrections(
         &[
             "CREATE TABLE a(id, x)",
             "CREATE TABLE b(id, y)",

@@ -120,11 +120,14 @@ impl<'q> Plan<'q> {
             // Without statistics, the table may be far larger than one whose rows could look it up.
             let is_guessed = table.kind == Kind::Table && !table.is_counted;
             let risk = if is_guessed { seek(whole.rows) } else { 0.0 };
-            let setup = |each_row: f64| whole.cost + whole.rows * (each_row + risk);
+            let setup = |each_row: f64| whole.cost + whole.rows * each_row;
             if self.may_hash(paths, table, term) {
-                found.push(path(Way::Hash, setup(PROBE), Vec::new()));
+                // Probing a few hashed rows is cheaper than any lookup.
+                let risk = risk * f64::from(self.loops.rows > HASHED_ROWS);
+                found.push(path(Way::Hash, setup(PROBE + risk), Vec::new()));
             }
-            found.push(path(Way::AutomaticIndex, setup(PROBE + INSERT), Vec::new()));
+            let each_row = PROBE + INSERT + risk;
+            found.push(path(Way::AutomaticIndex, setup(each_row), Vec::new()));
         }
         // A group may be large, and would be computed again for each row that refers to it.
         let mut terms = table.terms.iter();

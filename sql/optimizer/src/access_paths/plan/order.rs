@@ -36,8 +36,11 @@ impl<'q> Plan<'q> {
         // A scan of the table itself costs so little that it may still beat a search with a sort. So may an arm of a merge.
         let counts = is_dense || path.index.is_none() || query.clauses.demand == Demand::Merged;
         let is_sorted = path.is_sorted && step.before == 0 && counts;
-        // Only ORDER BY can end early with a part of its order.
-        let can_end = is_sorted || query.is_limited && query.clauses.group_by.is_empty();
+        // Only ORDER BY can end early with a part of its order. It then reads all rows that tie in that part, which may be many.
+        let can_end = is_sorted
+            || query.is_limited
+                && query.clauses.group_by.is_empty()
+                && !options.has_better_order(path);
         (is_sorted, paths.stops_early && can_end && is_dense)
     }
 }
