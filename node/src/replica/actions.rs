@@ -69,6 +69,9 @@ impl Replica {
         self.follow_cluster_version();
         self.watch_health(now);
         self.advance_purge(now);
+        if self.files.prompt_at().is_some() {
+            self.checkpoint_if_due(now);
+        }
         self.continue_phase();
         self.publish();
         self.requests.send_responses();

@@ -45,7 +45,7 @@ impl Replica {
         self.bind();
         self.write_imports();
         self.reopen_failed();
-        self.checkpoint_if_due();
+        self.checkpoint_if_due(now);
     }
 
     /// Records the effect of an applied entry on the files. Its pages stay in the log until a checkpoint.
@@ -68,7 +68,7 @@ impl Replica {
                 if has_committed && part.database == ferrolite_users::schema::DATABASE {
                     self.node.store.users_changed.send_replace(entry.index);
                     // A starting node reads the users from their file, before it knows what else is committed.
-                    self.files.want_checkpoint();
+                    self.files.want_prompt_checkpoint();
                 }
                 if has_committed {
                     let only_part = (part.number == 0).then_some(&entry.payload);
@@ -92,7 +92,7 @@ impl Replica {
                 if is_deletion {
                     self.node.store.counters.statements.forget(&part.database);
                     // Remove the database's file soon, even if little else is written.
-                    self.files.want_checkpoint();
+                    self.files.want_prompt_checkpoint();
                     self.pending_purge.note(now, entry.index);
                 }
             }

@@ -3,6 +3,8 @@
 //! All nodes apply the same entries, so they would all checkpoint at the same time, and every quorum would wait for a busy
 //! disk. Each node therefore shortens its first interval according to its position among the members. It does so again after
 //! an entry that makes all nodes checkpoint.
+//!
+//! Each checkpoint records all databases in its manifest. With many databases, the entries that ask for a prompt one therefore share it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +20,8 @@ use crate::storage::capacity::Capacity;
 /// The minimum size that an entry counts towards a checkpoint. Small entries have a cost too, as frames of the engine's
 /// log and in redo.
 const MIN_ENTRY_BYTES: u64 = 512;
+/// Prompt checkpoints are a millisecond apart for this many databases, so their manifests take a small, fixed share of the time.
+const DATABASES_PER_MS: u64 = 200;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -32,6 +36,9 @@ pub(super) struct Files {
     is_in_step: bool,
     /// Whether a checkpoint was requested before its interval had passed.
     is_wanted: bool,
+    /// Whether an entry asks for a prompt checkpoint, and the earliest time for that.
+    is_prompt: bool,
+    prompt_at: u64,
     /// The databases that those entries changed, and the number of them at which a checkpoint is due.
     dirty: BTreeSet<String>,
     max_dirty: usize,
@@ -112,6 +119,24 @@ impl Files {
         self.is_wanted = true;
     }
 
+    /// Makes a checkpoint due as soon as the last prompt one is far enough in the past.
+    pub(super) const fn want_prompt_checkpoint(&mut self) {
+        self.is_prompt = true;
+    }
+
+    /// When a prompt checkpoint becomes due, if one is wanted.
+    pub(super) fn prompt_at(&self) -> Option<u64> {
+        self.is_prompt.then_some(self.prompt_at)
+    }
+
+    fn release_prompt(&mut self, now: u64, databases: impl FnOnce() -> usize) {
+        if self.prompt_at().is_some_and(|it| it <= now) {
+            self.is_prompt = false;
+            self.prompt_at = now.saturating_add(databases() as u64 / DATABASES_PER_MS);
+            self.want_checkpoint();
+        }
+    }
+
     /// Whether a checkpoint is due on the node at `position`, from 0, among this many `members`.
     fn is_due(&self, position: usize, members: usize) -> bool {
         let share = self.checkpoint_bytes / members.max(1) as u64;
@@ -145,7 +170,9 @@ impl Files {
 }
 
 impl Replica {
-    pub(super) fn checkpoint_if_due(&mut self) {
+    pub(super) fn checkpoint_if_due(&mut self, now: u64) {
+        let chain = &self.node.store.proof.chain;
+        self.files.release_prompt(now, || chain.lock().databases());
         let configuration = self.raft.configuration();
         let members = || {
             configuration
@@ -221,6 +248,29 @@ impl Replica {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The manifests of a second have a bounded size together, and the last change gets its checkpoint.
+    #[test]
+    fn many_databases_share_prompt_checkpoints() {
+        let checkpoints = |databases| {
+            let mut files = Files::new(&Options::default(), Vec::new());
+            let mut times = Vec::new();
+            for now in 0..2000 {
+                if now < 1000 {
+                    files.want_prompt_checkpoint();
+                }
+                files.release_prompt(now, || databases);
+                if files.is_due(0, 3) {
+                    files.begin_interval();
+                    times.push(now);
+                }
+            }
+            (times.len(), times.last().copied(), files.prompt_at())
+        };
+        assert_eq!(checkpoints(100), (1000, Some(999), None));
+        assert_eq!(checkpoints(10_000), (21, Some(1000), None));
+        assert_eq!(checkpoints(100_000), (3, Some(1000), None));
+    }
 
     /// Nodes take turns at the full interval, also after a checkpoint on all of them.
     #[test]

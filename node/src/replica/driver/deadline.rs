@@ -30,6 +30,7 @@ impl Replica {
             self.disk_due_at(),
             self.connections.due_at(),
             self.pending_purge.due_at(),
+            self.files.prompt_at(),
         ];
         let timer = timer.into_iter().flatten().min().map(|due| due.max(retry));
         // A halted node has no timers of its own.

@@ -156,7 +156,7 @@ impl Replica {
                 self.broadcast(&PageMessage::Progress(done), false);
                 self.purge(now, done, keep);
                 // The next checkpoint may have become due in the meantime.
-                self.checkpoint_if_due();
+                self.checkpoint_if_due(now);
             }
             Outcome::Retained { done, keep } => self.purge(now, done, keep),
             Outcome::RedoneOne { name, token } => {

@@ -216,8 +216,15 @@ impl Chain {
 
     /// The databases whose state after the entry `index` is known only by its size.
     pub(crate) fn unmeasured(&self, index: Index) -> impl Iterator<Item = &String> {
-        let names = self.manifest.databases.keys().chain(self.later.keys());
-        names.filter(move |name| matches!(self.at(name, index), Expected::Size(_)))
+        let lacks_checksum = |state: &Expected| matches!(state, Expected::Size(_));
+        let recorded = self.manifest.databases.iter();
+        let recorded = recorded.filter_map(move |(name, it)| lacks_checksum(it).then_some(name));
+        (recorded.chain(self.later.keys())).filter(move |it| lacks_checksum(&self.at(it, index)))
+    }
+
+    /// The number of databases at the checkpoint.
+    pub(crate) fn databases(&self) -> usize {
+        self.manifest.databases.len()
     }
 
     /// The databases that exist at any index.
