@@ -27,8 +27,6 @@ pub(crate) struct Thresholds {
     pub(crate) inline_frames: u64,
     /// Writes in one group commit.
     pub(crate) group_writes: usize,
-    /// A query moves to a shared read session after this many runs.
-    pub(crate) runs_before_sharing: u32,
     /// Every database counts as having several clients at once.
     pub(crate) assumes_contention: bool,
     /// Routes that no statement takes.
@@ -74,7 +72,6 @@ impl Thresholds {
         inline_result_bytes: 64 << 10,
         inline_frames: 96,
         group_writes: 128,
-        runs_before_sharing: 8,
         assumes_contention: false,
         disabled_routes: Routes::NONE,
         eager_shapes: false,
@@ -100,7 +97,6 @@ impl Thresholds {
         inline_result_bytes: 16,
         inline_frames: 1,
         group_writes: 2,
-        runs_before_sharing: 1,
         // One client then takes the paths of many.
         assumes_contention: true,
         disabled_routes: Routes::NONE,

@@ -85,7 +85,7 @@ pub use ferrolite_sql_runtime::context::functions::{Accumulator, Function, Funct
 pub use ferrolite_sql_runtime::engine::byte_order::check_engine;
 pub use ferrolite_sql_runtime::engine::environment::Environment;
 pub use ferrolite_sql_runtime::engine::first_page::is_unwritten;
-pub use ferrolite_sql_runtime::engine::page_caches::Caches;
+pub use ferrolite_sql_runtime::engine::page_caches::{Caches, Growth};
 pub use ferrolite_sql_runtime::engine::pins::Suspension;
 pub use ferrolite_sql_runtime::engine::write_lock::{Waiter, WriteLock, WriteQueue};
 pub use ferrolite_sql_runtime::error::{self, Error};

@@ -16,7 +16,7 @@ pub enum Purpose {
     Commits,
     /// Results that wait for their clients.
     Responses,
-    /// Engines that are being opened, and those of concurrent transactions and shared reads.
+    /// Engines that are being opened, and those of concurrent transactions.
     Engines,
 }
 

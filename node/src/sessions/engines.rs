@@ -8,7 +8,6 @@
 //! |---|---|---|
 //! | The writer | whatever holds the write lock, and everything else while clients do not overlap | no other engine commits |
 //! | A spare | other transactions and statements | it keeps its programs |
-//! | A reader | small autocommit queries that are repeated | its [private engine](Database::connect_private) evicts only changed pages |
 //! | A sandbox | a [concurrent transaction](super::concurrent) | it keeps its programs |
 //!
 //! A client brings its counters and settings, and takes them away again. Any other state, such as a temporary table, makes the engine
@@ -20,10 +19,9 @@ mod programs;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
-use std::thread::{self, ThreadId};
 
 use ferrolite_memory::Account;
-use ferrolite_sql::{BorrowedThread, Database, Error, Session};
+use ferrolite_sql::{BorrowedThread, Database, Error, Growth, Session};
 use parking_lot::Mutex;
 
 pub(crate) use self::programs::Program;
@@ -31,18 +29,17 @@ use self::programs::Programs;
 use super::failure::Failure;
 use super::plans::{Plan, Plans};
 use crate::databases::live::LiveDatabase;
-use crate::environment::Workers;
 use crate::replica::handle::Handle;
-use crate::scheduling::erased::{boxed, detach};
+use crate::scheduling::erased::detach;
 use crate::scheduling::prepared_memory::PreparedMemory;
 
-/// The largest page cache of a reader. The node's limit for all caches also applies.
-const READER_CACHE_KIB: u32 = 8192;
 const MAX_IDLE_SANDBOXES: usize = 32;
 /// A database counts as contended for this many statements after two clients have overlapped.
 const CONTENDED_STATEMENTS: u32 = 256;
 /// The writer's page cache may grow after this many statements.
 const STATEMENTS_BEFORE_ENLARGING: u32 = 128;
+/// A long statement counts as this many.
+const LONG_STATEMENT: u32 = 32;
 
 /// The client for which an engine runs statements.
 pub(super) trait Supervisor: Send + Sync {
@@ -58,7 +55,6 @@ pub(super) enum Role {
     /// The writer of this epoch. It becomes a spare when another engine takes its place.
     Writer(u64),
     Spare,
-    Reader,
     Sandbox,
     /// The engine has state of one client, and never returns to the database.
     Own,
@@ -76,8 +72,6 @@ pub(crate) struct Engine {
     /// The value of [`Idle::generation`] before it was created.
     generation: u64,
     statements: u32,
-    /// The thread that has used it last.
-    thread: Option<ThreadId>,
 }
 
 impl std::fmt::Debug for Engine {
@@ -140,12 +134,17 @@ impl Engine {
         })
     }
 
-    /// Sizes the page cache for the next statement. A large write would fill a larger cache with changed pages, which its commit copies.
-    pub(super) fn size_cache(&mut self, is_large_write: bool) {
-        self.statements = self.statements.saturating_add(1);
-        let stays_warm = matches!(self.role, Role::Writer(_) | Role::Own)
-            && self.statements > STATEMENTS_BEFORE_ENLARGING;
-        self.sql.enlarge_cache(stays_warm && !is_large_write);
+    /// Sizes the page cache for the next statement.
+    pub(super) fn size_cache(&mut self, is_long: bool, writes: bool) {
+        let weight = if is_long { LONG_STATEMENT } else { 1 };
+        self.statements = self.statements.saturating_add(weight);
+        let is_in_use = self.statements > STATEMENTS_BEFORE_ENLARGING;
+        self.sql.enlarge_cache(match self.role {
+            Role::Sandbox => Growth::None,
+            _ if is_long && writes => Growth::LargeWrite,
+            Role::Writer(_) | Role::Own if is_in_use => Growth::StaysWarm,
+            _ => Growth::None,
+        });
     }
 }
 
@@ -158,7 +157,6 @@ pub(crate) struct Engines {
     loans: Arc<()>,
     /// The number of statements for which the database still counts as contended.
     contention: AtomicU32,
-    is_adding_reader: AtomicBool,
     /// The memory account knows of the idle engines.
     is_registered: AtomicBool,
 }
@@ -172,7 +170,6 @@ struct Idle {
     writer: Option<Box<Engine>>,
     /// The most recently used come last.
     spares: Shelf,
-    readers: Shelf,
     sandboxes: Shelf,
     /// Advances when another engine becomes the writer. Zero until there has been one.
     epoch: u64,
@@ -188,7 +185,6 @@ pub(super) enum Wish {
     Any,
     Writer,
     Spare,
-    Reader,
     Sandbox,
 }
 
@@ -201,7 +197,7 @@ impl Engines {
         Ok(engines)
     }
 
-    /// Creates an engine, which counts as lent. Blocks on the disk. A reader or a sandbox is not created while memory is short.
+    /// Creates an engine, which counts as lent. Blocks on the disk. A sandbox is not created while memory is short.
     pub(super) fn connect(
         &self,
         database: &Arc<Database>,
@@ -210,15 +206,12 @@ impl Engines {
     ) -> Result<Option<Box<Engine>>, Error> {
         let generation = self.idle.lock().generation;
         let sql = match role {
-            Role::Reader | Role::Sandbox => database.connect_private()?,
+            Role::Sandbox => database.connect_private()?,
             Role::Writer(_) | Role::Spare | Role::Own => Some(database.connect()?),
         };
-        let Some(mut sql) = sql else {
+        let Some(sql) = sql else {
             return Ok(None);
         };
-        if role == Role::Reader {
-            sql.request_cache(READER_CACHE_KIB);
-        }
         let supervisor = Arc::<Mutex<Option<Arc<dyn Supervisor>>>>::default();
         let (stops, notes) = (Arc::clone(&supervisor), Arc::clone(&supervisor));
         sql.interrupt_when(move || stops.lock().as_ref().is_some_and(|it| it.must_stop()));
@@ -236,7 +229,6 @@ impl Engines {
             loan: Some(Arc::clone(&self.loans)),
             generation,
             statements: 0,
-            thread: None,
         })))
     }
 
@@ -261,29 +253,6 @@ impl Engines {
             self.put_back(engine);
         }
         Ok(())
-    }
-
-    /// Adds a reader in the background, unless one is being added. After a failure, no more are added while there are clients.
-    pub(super) fn add_reader(
-        self: &Arc<Self>,
-        database: &Arc<Database>,
-        memory: &Arc<PreparedMemory>,
-        workers: Workers,
-    ) {
-        if self.is_adding_reader.swap(true, Relaxed) {
-            return;
-        }
-        let (engines, database) = (Arc::clone(self), Arc::clone(database));
-        let memory = Arc::clone(memory);
-        tokio::spawn(boxed(workers.run(move || {
-            match engines.connect(&database, &memory, Role::Reader) {
-                Ok(Some(reader)) => engines.put_back(reader),
-                Err(error) if error.is_busy() => {}
-                Ok(None) => return,
-                Err(error) => return log::debug!(error:%; "cannot open a shared read session"),
-            }
-            engines.is_adding_reader.store(false, Relaxed);
-        })));
     }
 
     /// Records a statement of a client that has borrowed nothing. `is_settled` is whether no commit is in flight.
@@ -311,15 +280,6 @@ impl Engines {
             Wish::Writer => idle.writer.take(),
             Wish::Spare => idle.spares.pop(),
             Wish::Sandbox => idle.sandboxes.pop(),
-            Wish::Reader => {
-                // The one that this thread has used last is in the processor's cache.
-                let thread = Some(thread::current().id());
-                let own = idle.readers.iter().rposition(|it| it.thread == thread);
-                let position = own.or(idle.readers.len().checked_sub(1))?;
-                let mut reader = idle.readers.remove(position);
-                reader.thread = thread;
-                Some(reader)
-            }
         }?;
         engine.loan = Some(Arc::clone(&self.loans));
         Some(engine)
@@ -352,7 +312,6 @@ impl Engines {
                 engine.role = Role::Spare;
                 return idle.spares.push(engine);
             }
-            Role::Reader if idle.members > 0 => return idle.readers.push(engine),
             Role::Sandbox if idle.sandboxes.len() < MAX_IDLE_SANDBOXES => {
                 return idle.sandboxes.push(engine);
             }
@@ -381,9 +340,8 @@ impl Engines {
     /// Evicts the programs that idle engines have beyond their shares. Returns whether any program is left.
     pub(super) fn evict_excess(&self) -> bool {
         let idle = &mut *self.idle.lock();
-        let shelves = [&mut idle.spares, &mut idle.readers, &mut idle.sandboxes];
         let mut has_programs = false;
-        for engine in shelves.into_iter().flatten().chain(&mut idle.writer) {
+        for engine in (idle.spares.iter_mut().chain(&mut idle.sandboxes)).chain(&mut idle.writer) {
             engine.programs.evict_excess();
             has_programs |= !engine.programs.is_empty();
         }
@@ -402,7 +360,7 @@ impl Engines {
 
 impl Idle {
     fn take_all_but_writer(&mut self) -> Shelf {
-        let shelves = [&mut self.spares, &mut self.readers, &mut self.sandboxes];
+        let shelves = [&mut self.spares, &mut self.sandboxes];
         shelves.into_iter().flat_map(std::mem::take).collect()
     }
 }
@@ -448,7 +406,6 @@ impl Drop for Member {
                     self.0.plans.shapes.forget();
                 }
             }
-            self.0.is_adding_reader.store(false, Relaxed);
         }
         drop(idle);
         drop(closed);

@@ -41,7 +41,6 @@ pub(crate) enum Cost {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Control,
-    ShareableQuery,
     ShareableWrite,
     OtherWrite,
     Other,
@@ -55,25 +54,24 @@ pub(crate) struct Traits {
     /// It needs little stack.
     pub(super) is_shallow: bool,
     pub(super) cost: Cost,
-    /// The number of runs, without those before a reader has last declined it.
-    pub(super) runs: u32,
 }
 
 impl Traits {
-    fn of(statement: &mut Statement, cost: Cost, runs: u32) -> Self {
-        let kind = match statement.is_shareable_query() {
-            true => Kind::ShareableQuery,
-            _ if statement.is_transaction_control() => Kind::Control,
-            _ if statement.is_shareable() => Kind::ShareableWrite,
-            _ if may_change_rows(statement) => Kind::OtherWrite,
-            _ => Kind::Other,
+    fn of(statement: &mut Statement, cost: Cost) -> Self {
+        let kind = if statement.is_transaction_control() {
+            Kind::Control
+        } else if statement.is_shareable() {
+            Kind::ShareableWrite
+        } else if may_change_rows(statement) {
+            Kind::OtherWrite
+        } else {
+            Kind::Other
         };
         Self {
             kind,
             needs_lock: statement.needs_write_lock(),
             is_shallow: statement.is_shallow(),
             cost,
-            runs,
         }
     }
 }
@@ -121,20 +119,13 @@ impl Plan {
 
     /// Follows a program that has been compiled anew.
     pub(super) fn follow(&self, statement: &mut Statement) {
-        let Traits { cost, runs, .. } = self.traits();
-        *self.traits.lock() = Traits::of(statement, cost, runs);
+        let traits = Traits::of(statement, self.traits().cost);
+        *self.traits.lock() = traits;
     }
 
     /// Records a run, and returns the cost of the one before.
     pub(super) fn ran(&self, cost: Cost) -> Cost {
-        let mut traits = self.traits.lock();
-        traits.runs = traits.runs.saturating_add(1);
-        std::mem::replace(&mut traits.cost, cost)
-    }
-
-    /// Keeps the statement from the readers for its next few runs.
-    pub(super) fn forget_runs(&self) {
-        self.traits.lock().runs = 0;
+        std::mem::replace(&mut self.traits.lock().cost, cost)
     }
 
     /// Whether clients have asked for the statement more than once, or will.
@@ -230,7 +221,7 @@ impl Plans {
             part(rest.get(..tail).unwrap_or(rest)),
             is_findable.then(|| part(rest)),
             statement.parameter_count(),
-            Traits::of(statement, Cost::Unknown, 0),
+            Traits::of(statement, Cost::Unknown),
         );
         match is_findable {
             true => self.known.lock().add(hash(rest), plan),
@@ -272,7 +263,6 @@ impl Plan {
             needs_lock: true,
             is_shallow: false,
             cost: Cost::Unknown,
-            runs: 0,
         };
         let plan = Self::new(sql.into(), Some(sql.into()), 0, traits);
         plan.is_repeated.store(true, Relaxed);

@@ -21,8 +21,6 @@ pub(super) enum Load {
 pub(super) struct Facts {
     /// `None` if the statement has no plan yet.
     pub(super) traits: Option<Traits>,
-    /// After this many runs, a query is worth compiling for a reader too.
-    pub(super) runs_before_sharing: u32,
     pub(super) load: Load,
     pub(super) in_transaction: bool,
     /// The transaction is concurrent, and has not been replayed.
@@ -30,9 +28,7 @@ pub(super) struct Facts {
     /// Its commit is slow, and cannot be interrupted.
     pub(super) has_large_transaction: bool,
     pub(super) has_attachments: bool,
-    /// No shared session could stand in for the client's.
-    pub(super) is_private: bool,
-    /// Its writes must be admitted or counted in its own session.
+    /// Its writes must be run, admitted or counted in its own session.
     pub(super) writes_alone: bool,
     /// Other clients are using the database at the same time.
     pub(super) is_contended: bool,
@@ -48,7 +44,6 @@ pub(super) fn decide(facts: &Facts, excluded: Routes) -> Route {
     let is = |kind| traits.is_some_and(|it| it.kind == kind);
     let cost = traits.map_or(Cost::Unknown, |it| it.cost);
     let is_small = facts.allows_inline && matches!(facts.load, Load::Tiny | Load::Small);
-    let may_share = is_small && facts.is_contended && !facts.in_transaction && !facts.is_private;
     let suits = |route| match route {
         Route::Shape => traits.is_none() && facts.load == Load::Tiny,
         Route::Concurrent => facts.is_concurrent,
@@ -57,11 +52,8 @@ pub(super) fn decide(facts: &Facts, excluded: Routes) -> Route {
             writes && facts.load == Load::Many && facts.in_transaction && !facts.has_attachments
         }
         Route::Group => {
-            may_share && is(Kind::ShareableWrite) && cost != Cost::Heavy && !facts.writes_alone
-        }
-        Route::Reader => {
-            let is_repeated = traits.is_some_and(|it| it.runs >= facts.runs_before_sharing);
-            may_share && is(Kind::ShareableQuery) && cost == Cost::Light && is_repeated
+            let may_share = facts.is_contended && !facts.in_transaction && !facts.writes_alone;
+            is_small && may_share && is(Kind::ShareableWrite) && cost != Cost::Heavy
         }
         Route::Inline => {
             let is_quick = match cost {

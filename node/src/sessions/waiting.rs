@@ -139,8 +139,8 @@ impl Attempts {
 
     /// Returns what an attempt in the client's session has acquired.
     pub(super) fn begin(&mut self, route: Route, client: &Arc<Client>) -> Grants {
-        self.excluded = self.excluded.with(Route::Group).with(Route::Reader);
-        if !matches!(route, Route::Reader | Route::Inline) {
+        self.excluded = self.excluded.with(Route::Group);
+        if route != Route::Inline {
             self.excluded = self.excluded.with(Route::Inline);
             self.observer = Some(Arc::clone(client));
         }

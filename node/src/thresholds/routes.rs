@@ -11,8 +11,6 @@ pub(crate) enum Route {
     Batch,
     /// In a group commit.
     Group,
-    /// In a reader, on the current thread.
-    Reader,
     /// In the transaction's engine, on the current thread.
     Inline,
     /// In the transaction's engine, on a thread that may block. It declines nothing.
@@ -36,11 +34,10 @@ impl Routes {
 }
 
 /// The routes that exist only for speed.
-pub(crate) const OPTIONAL: [Route; 6] = [
+pub(crate) const OPTIONAL: [Route; 5] = [
     Route::Shape,
     Route::Concurrent,
     Route::Batch,
     Route::Group,
-    Route::Reader,
     Route::Inline,
 ];

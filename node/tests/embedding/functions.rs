@@ -139,7 +139,7 @@ async fn arguments_results_and_errors() {
     );
 }
 
-/// Repeated statements of concurrent clients move to group commit and to shared read sessions.
+/// Repeated statements of concurrent clients move to group commit.
 #[tokio::test]
 async fn a_panic_spares_concurrent_statements_and_an_export_can_be_imported() {
     let directory = tempfile::tempdir().unwrap();

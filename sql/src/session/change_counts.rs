@@ -35,13 +35,6 @@ impl Session {
         self.set_changes(counters.changes, counters.total_changes);
     }
 
-    /// Like [`set_counters`](Self::set_counters) and much cheaper, for a session that runs only
-    /// [shareable queries](Statement::is_shareable_query). Its statements do not see the last rowid.
-    pub fn report_counters(&mut self, counters: Counters) {
-        self.reported_rowid = Some(counters.last_insert_rowid);
-        self.set_changes(counters.changes, counters.total_changes);
-    }
-
     pub(super) fn set_last_rowid(&self, rowid: i64) {
         // Only the allocation of two values can fail.
         if rowid != self.last_insert_rowid()
@@ -73,7 +66,7 @@ impl Session {
     /// Returns the rowid of the session's last successful insert.
     #[must_use]
     pub fn last_insert_rowid(&self) -> i64 {
-        (self.reported_rowid).unwrap_or_else(|| self.connection.last_insert_rowid())
+        self.connection.last_insert_rowid()
     }
 
     /// Returns the number of rows that all INSERT, UPDATE and DELETE statements of the session have changed.

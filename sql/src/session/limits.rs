@@ -6,6 +6,7 @@ use ferrolite_sql_runtime::budget::{self, Limits, Stoppable};
 use ferrolite_sql_runtime::context::functions;
 use ferrolite_sql_runtime::context::settings::CACHE_SIZE;
 use ferrolite_sql_runtime::engine::page_caches::DEFAULT_CACHE_SIZE;
+use ferrolite_sql_runtime::engine::page_caches::Growth;
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::lexer::Scanner;
@@ -46,9 +47,9 @@ impl Session {
         }
     }
 
-    /// Sets whether the page cache may outgrow its default size. That pays while no other session commits, which would empty it.
-    pub fn enlarge_cache(&self, is_enlarged: bool) {
-        (self.cache).enlarge(&self.connection, is_enlarged, self.has_write_lock());
+    /// Sets how far the page cache may outgrow its default size.
+    pub fn enlarge_cache(&self, growth: Growth) {
+        (self.cache).enlarge(&self.connection, growth, self.has_write_lock());
     }
 
     /// Polls `interrupted` at least every few thousand instructions while a statement is compiled or run. Once it returns true, the

@@ -78,7 +78,6 @@ pub struct Session {
     savepoints: Arc<Savepoints>,
     pending_savepoints: Mutex<Vec<String>>,
     last_rowid: &'static last_rowid::Setter,
-    reported_rowid: Option<i64>,
     has_private_state: AtomicBool,
     /// The client has changed `PRAGMA cache_size`, on which compiled statements depend.
     has_chosen_cache: AtomicBool,
@@ -133,7 +132,6 @@ impl Session {
             savepoints,
             pending_savepoints: Mutex::default(),
             last_rowid: last_rowid::Setter::get()?,
-            reported_rowid: None,
             has_private_state: AtomicBool::new(false),
             has_chosen_cache: AtomicBool::new(false),
             controls: Mutex::default(),

@@ -84,14 +84,6 @@ impl Session {
         self.client.settings().set_foreign_key_actions(actions);
     }
 
-    /// Like `PRAGMA cache_size`.
-    pub fn request_cache(&mut self, kib: u32) {
-        self.change(Change {
-            name: settings::CACHE_SIZE,
-            value: -i64::from(kib),
-        });
-    }
-
     /// Returns `PRAGMA cache_size` in pages.
     #[must_use]
     pub fn max_cached_pages(&self) -> usize {

@@ -1,9 +1,8 @@
-//! Queries in a database's readers give the results of the client's own session.
+//! Queries of overlapping clients, which borrow the same engines, give the results of a session of their own.
 
 use tempfile::TempDir;
 
 use super::*;
-use crate::sessions::route::{Route, Routes};
 use crate::sessions::text::Text;
 
 const SUM: &str = "SELECT sum(n) FROM t";
@@ -17,28 +16,19 @@ async fn start() -> (TempDir, Node, ClientDatabase) {
     (directory, node, owner)
 }
 
-fn is_sharing(client: &mut ClientDatabase) -> bool {
-    client.session().unwrap().taken_routes.has(Route::Reader)
-}
-
-/// Runs a query as one of several clients, because readers serve only those that overlap.
+/// Runs a query as one of several clients, and returns its first value.
 async fn first(client: &mut ClientDatabase, sql: &str) -> Value {
-    let session = client.session().unwrap();
-    (session.thresholds.assumes_contention, session.taken_routes) = (true, Routes::NONE);
+    client.session().unwrap().thresholds.assumes_contention = true;
     let rows = query(client, sql, Vec::new()).await;
     rows.unwrap().remove(0).remove(0)
 }
 
-/// Repeats a query until it runs in a shared session.
+/// Leaves the program of a query in an engine that other clients can borrow.
 async fn share(client: &mut ClientDatabase, sql: &str) {
-    let repeat = async {
-        while first(client, sql).await != Value::Null && !is_sharing(client) {
-            tokio::task::yield_now().await;
-        }
-    };
-    let limit = Duration::from_secs(60);
-    tokio::time::timeout(limit, repeat).await.unwrap();
-    assert!(is_sharing(client));
+    for _ in 0..2 {
+        first(client, sql).await;
+    }
+    assert!(client.session().unwrap().sql().is_none());
 }
 
 async fn run(client: &mut ClientDatabase, sql: &str) {
@@ -84,58 +74,6 @@ async fn session_state_is_respected() {
         share(&mut other, sql).await;
         assert_eq!(first(&mut other, sql).await, Value::Integer(1));
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_client_keeps_its_larger_cache() {
-    let (_directory, _node, mut client) = start().await;
-    share(&mut client, SUM).await;
-    run(&mut client, "PRAGMA cache_size = -20000").await;
-    for _ in 0..20 {
-        first(&mut client, SUM).await;
-        assert!(!is_sharing(&mut client));
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn readers_serve_only_while_clients_overlap() {
-    let (_directory, node, mut client) = start().await;
-    let mut other = session(&node, "app", "SELECT 1").await;
-    for _ in 0..300 {
-        sum(&mut client).await;
-        sum(&mut other).await;
-    }
-    assert!(!is_sharing(&mut client));
-    run(&mut other, "BEGIN IMMEDIATE").await;
-    let repeat = async {
-        while !is_sharing(&mut client) {
-            sum(&mut client).await;
-            tokio::task::yield_now().await;
-        }
-    };
-    let limit = Duration::from_secs(60);
-    tokio::time::timeout(limit, repeat).await.unwrap();
-}
-
-/// A reader's cache follows its share of the node's limit.
-#[tokio::test(flavor = "multi_thread")]
-async fn readers_share_the_cache_limit() {
-    const READER_BYTES: u64 = 8 << 20;
-    let (_directory, node, mut client) = start().await;
-    let mut others = Vec::new();
-    for _ in 0..16 {
-        others.push(session(&node, "app", "SELECT 1").await);
-    }
-    share(&mut client, SUM).await;
-    others.iter_mut().for_each(ClientDatabase::rest);
-    let settled = async {
-        while node.handle.store.caches.granted_bytes() < READER_BYTES {
-            first(&mut client, SUM).await;
-            tokio::task::yield_now().await;
-        }
-    };
-    let limit = Duration::from_secs(60);
-    tokio::time::timeout(limit, settled).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -150,7 +150,7 @@ impl ClientDatabase {
                     Box::pin(self.await_turn(call)).await?;
                     progress.attempts.leave(route, None);
                 }
-                Route::Reader | Route::Inline => {
+                Route::Inline => {
                     progress.route = Some(route);
                     last = Some(self.run_at_once::<F>(call, &mut progress, Instant::now())?);
                 }

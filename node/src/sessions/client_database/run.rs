@@ -187,7 +187,7 @@ impl ClientDatabase {
         };
         let traits = Some(plan.traits());
         let route = self.first_route::<F>(traits, call.params.load());
-        if !matches!(route, Some(Route::Reader | Route::Inline)) || !self.try_admit() {
+        if route != Some(Route::Inline) || !self.try_admit() {
             return Ok(None);
         }
         let start = self.record_start(traits, &call.text)?;

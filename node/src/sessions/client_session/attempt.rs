@@ -56,16 +56,11 @@ impl ClientSession {
         work: impl FnOnce(&mut Self, &Session, &mut Program) -> Result<T, Error>,
     ) -> RunResult<T> {
         let mode = match route {
-            Route::Reader | Route::Inline => ExecutionMode::Inline,
+            Route::Inline => ExecutionMode::Inline,
             _ => ExecutionMode::Blocking,
         };
-        let plan = call.plan.as_ref().filter(|_| route == Route::Reader);
-        let (mut engine, route) = match plan.and_then(|it| self.borrow_reader(it)) {
-            Some(reader) => (reader, route),
-            None if route == Route::Reader => (self.borrow_engine(mode, false)?, Route::Inline),
-            None => (self.borrow_engine(mode, grants.lock.is_some())?, route),
-        };
-        let skips_foreign_keys = self.skips_foreign_keys && engine.role() != Role::Reader;
+        let mut engine = self.borrow_engine(mode, grants.lock.is_some())?;
+        let skips_foreign_keys = self.skips_foreign_keys;
         if skips_foreign_keys {
             engine.sql.enforce_foreign_keys(false);
         }
@@ -225,7 +220,10 @@ impl ClientSession {
             .begin(table, Some(&engine.sql), program.plan.stats());
         statement.allow_slices(grants.slice);
         let is_blocking = mode == ExecutionMode::Blocking;
-        engine.size_cache((is_blocking || self.has_worked_long()) && statement.needs_write_lock());
+        engine.size_cache(
+            is_blocking || self.has_worked_long(),
+            statement.needs_write_lock(),
+        );
         if is_blocking && !grants.is_last_attempt {
             self.offer_to_give_way(&engine.sql, statement);
         }

@@ -13,7 +13,7 @@ use ferrolite_sql::{BorrowedThread, ClientState, Counters, Error, Functions, Ses
 use ferrolite_sql_text::settings::ForeignKeyActions;
 
 use super::{ClientSession, ExecutionMode};
-use crate::sessions::engines::{self, Engine, Role, Wish};
+use crate::sessions::engines::{Engine, Role, Wish};
 use crate::sessions::failure::Failure;
 use crate::sessions::plans::{Plan, Plans};
 use crate::sessions::waiting::Blocked;
@@ -165,47 +165,6 @@ impl ClientSession {
         Ok(&mut self.engine.insert(engine).sql)
     }
 
-    /// Borrows a reader that has the newest snapshot, and the program of a shareable query.
-    pub(super) fn borrow_reader(&mut self, plan: &Arc<Plan>) -> Option<Box<Engine>> {
-        self.wake();
-        let Some(mut reader) = self.renewed_reader() else {
-            let memory = &self.handle.store.memory.prepared;
-            (self.engines).add_reader(&self.database.sql, memory, self.handle.workers);
-            return None;
-        };
-        reader.supervise(Arc::clone(&self.monitor) as _);
-        // The schema of a reader never changes, so its programs stay shareable.
-        if !reader.programs.contains(plan)
-            && let Ok(mut program) = reader.compile(plan, self.allowance(ExecutionMode::Inline))
-            && program.statement.is_shareable_query()
-        {
-            reader.programs.put(program);
-        }
-        // A client may have requested a larger cache for itself.
-        let own_pages = self.sql().map_or(0, Session::max_cached_pages);
-        if !reader.programs.contains(plan) || own_pages > reader.sql.max_cached_pages() {
-            plan.forget_runs();
-            self.set_aside(reader);
-            return None;
-        }
-        reader.sql.report_counters(self.counters());
-        Some(reader)
-    }
-
-    fn renewed_reader(&self) -> Option<Box<Engine>> {
-        loop {
-            let mut reader = self.engines.take(Wish::Reader)?;
-            match reader.sql.renew_snapshot() {
-                Ok(true) => return Some(reader),
-                Ok(false) => engines::close(vec![reader]),
-                Err(_) => {
-                    self.engines.put_back(reader);
-                    return None;
-                }
-            }
-        }
-    }
-
     /// Follows the grant of the write lock. Returns whether the transaction should [move](Self::move_to_writer).
     pub(super) fn prefers_writer(&self, engine: &Engine, plan: &Plan) -> bool {
         // A statement that runs once is not worth a second compilation.
@@ -235,10 +194,6 @@ impl ClientSession {
 
     /// Keeps or returns an engine after an attempt.
     pub(super) fn set_aside(&mut self, mut engine: Box<Engine>) {
-        if engine.role() == Role::Reader {
-            engine.sql.release_snapshot();
-            return self.engines.put_back(engine);
-        }
         if !engine.sql.is_reusable() {
             engine.adopt();
             if engine.sql.has_private_state() && !self.is_private() {

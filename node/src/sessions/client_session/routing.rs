@@ -17,21 +17,26 @@ impl ClientSession {
         let is_shareable_write = traits.is_some_and(|it| it.kind == Kind::ShareableWrite);
         let facts = Facts {
             traits,
-            runs_before_sharing: self.thresholds.runs_before_sharing,
             load,
             in_transaction: in_transaction || self.has_write_lock(),
             is_concurrent: self.concurrency.is_open(),
             has_large_transaction: in_transaction && self.has_worked_long(),
             has_attachments: self.has_attachments(),
-            is_private: self.is_private() || self.attached.is_some(),
-            writes_alone: is_shareable_write
-                && (self.refuses_writes || self.watches_commits() || handle.store.space.is_short()),
+            writes_alone: is_shareable_write && self.writes_alone(),
             is_contended: self.is_contended(),
             is_borrowed_thread: BorrowedThread::is_current(),
             allows_inline: handle.places.is_inline_allowed(),
             allows_attempts: handle.places.may_try(),
         };
         decide(&facts, excluded)
+    }
+
+    fn writes_alone(&self) -> bool {
+        self.is_private()
+            || self.attached.is_some()
+            || self.refuses_writes
+            || self.watches_commits()
+            || self.handle.store.space.is_short()
     }
 
     pub(super) fn is_contended(&self) -> bool {

@@ -54,7 +54,7 @@ impl GroupCommitSession {
         let mut state = ClientState::default();
         state.counters = engine.sql.counters();
         engine.sql.resume(&state);
-        engine.size_cache(false);
+        engine.size_cache(false, true);
         Ok(Self {
             engine,
             engines,

@@ -133,7 +133,6 @@ impl Forced {
         let thresholds = &mut client.session().unwrap().thresholds;
         let others = OPTIONAL.into_iter().filter(|it| *it != route);
         thresholds.disabled_routes = others.fold(Routes::NONE, Routes::with);
-        thresholds.runs_before_sharing = 0;
         thresholds.eager_shapes = true;
         thresholds.assumes_contention = route != Route::Inline;
         Self {
@@ -142,26 +141,6 @@ impl Forced {
             route,
             is_concurrent,
             count: 0,
-        }
-    }
-
-    /// A reader connects in the background, also after a schema change.
-    async fn await_reader(&mut self) {
-        let text = Text::Sql {
-            sql: "SELECT 1".into(),
-            at: 0,
-        };
-        let client = &mut self.client;
-        while !client.in_transaction() && !client.session().unwrap().has_private_state() {
-            client.session().unwrap().taken_routes = Routes::NONE;
-            client.exec(text.clone(), Vec::new()).await.unwrap();
-            let session = client.session().unwrap();
-            if session.taken_routes.has(Route::Reader)
-                || session.sql().is_some_and(|it| it.max_cached_pages() > 2048)
-            {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
 
@@ -175,14 +154,6 @@ impl Forced {
             neighbour.session().unwrap().thresholds.assumes_contention ^= true;
             assert_eq!(own_state(neighbour).await, *expected, "before {sql}");
         }
-        if self.route == Route::Reader
-            && self
-                .client
-                .begins_with(&text, &["select", "with", "values"])
-        {
-            let connected = tokio::time::timeout(Duration::from_secs(60), self.await_reader());
-            connected.await.unwrap();
-        }
         let client = &mut self.client;
         let is_ordinary = client.begins_with(
             &text,
@@ -192,7 +163,7 @@ impl Forced {
         );
         // These routes take only statements that have run before.
         if is_ordinary
-            && matches!(self.route, Route::Group | Route::Reader | Route::Inline)
+            && matches!(self.route, Route::Group | Route::Inline)
             && client.describe(&text).await.is_ok()
             && let Some(plan) = client.session().unwrap().plan(&text)
         {
@@ -297,7 +268,6 @@ async fn single_statements_give_the_same_answers_on_each_route() {
         &[
             (Route::Shape, 2000),
             (Route::Group, 1000),
-            (Route::Reader, 1500),
             (Route::Inline, 5000),
         ],
         1,

@@ -202,7 +202,7 @@ pub(crate) struct ServeArgs {
     tiny_thresholds: bool,
     /// Switch routes of statements off, for benchmarks
     #[arg(long, hide = true, env = "FERROLITE_DISABLED_ROUTES", value_delimiter = ',',
-        value_parser = ["shape", "batch", "group", "reader", "inline", "light-time"])]
+        value_parser = ["shape", "batch", "group", "inline", "light-time"])]
     disabled_routes: Vec<String>,
     /// Log retention for lagging nodes, in MiB; a checkpoint is due after one eighth of this size
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=65_536))]

@@ -7,7 +7,7 @@
 //! - Beyond that, all active sessions get an equal share, as far as memory remains.
 //! - The session that holds its database's write lock gets as much as a single session would, because a transaction
 //!   that does not fit spills its pages repeatedly.
-//! - A session whose pages no other session invalidates may be [enlarged](Share::enlarge) to half of the limit.
+//! - A cache of the default size may [grow](Growth) for the work that it does.
 //! - A session that has been idle for a while releases its pages and does not count
 //!   until it is used again.
 //!
@@ -40,8 +40,6 @@ const SORT_FRACTION: u64 = 512;
 const SORT_BYTES: RangeInclusive<u64> = 512 << 10..=4 << 20;
 /// The guaranteed cache size of a session that writes, in KiB. It equals the default of a single session.
 const WRITER_KIB: usize = 2000;
-/// An enlarged cache may take this fraction of the limit.
-const ENLARGED_FRACTION: u64 = 2;
 /// Every `EVICTION_INTERVAL` statements, one page in `EVICTED_FRACTION` is evicted.
 const EVICTION_INTERVAL: usize = 256;
 const EVICTED_FRACTION: usize = 16;
@@ -80,6 +78,16 @@ impl Caches {
     }
 }
 
+/// How far a cache of the default size may grow. The numbers are quarters of the limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Growth {
+    None = 0,
+    /// A write that does not fit spills the same pages repeatedly, but its commit copies all changed pages of the cache.
+    LargeWrite = 1,
+    /// No other session commits, which would empty the cache.
+    StaysWarm = 2,
+}
+
 /// One session's share of the limit.
 #[derive(Debug)]
 pub struct Share {
@@ -89,7 +97,8 @@ pub struct Share {
     requested: AtomicUsize,
     pages: AtomicUsize,
     is_active: AtomicBool,
-    is_enlarged: AtomicBool,
+    /// See [`Growth`].
+    quarters: AtomicU64,
     statements: AtomicUsize,
 }
 
@@ -101,7 +110,7 @@ impl Share {
             requested: AtomicUsize::new(0),
             pages: AtomicUsize::new(0),
             is_active: AtomicBool::new(false),
-            is_enlarged: AtomicBool::new(false),
+            quarters: AtomicU64::new(0),
             statements: AtomicUsize::new(0),
         };
         *share.requested.get_mut() = share.pages_of_setting(DEFAULT_CACHE_SIZE.into());
@@ -132,11 +141,10 @@ impl Share {
         }
     }
 
-    /// Sets whether a cache of the default size may grow beyond it.
     #[inline]
-    pub fn enlarge(&self, connection: &Connection, is_enlarged: bool, writes: bool) {
-        if self.is_enlarged.load(Ordering::Relaxed) != is_enlarged {
-            self.is_enlarged.store(is_enlarged, Ordering::Relaxed);
+    pub fn enlarge(&self, connection: &Connection, growth: Growth, writes: bool) {
+        if self.quarters.load(Ordering::Relaxed) != growth as u64 {
+            self.quarters.store(growth as u64, Ordering::Relaxed);
             self.fit(connection, writes);
         }
     }
@@ -147,10 +155,9 @@ impl Share {
             self.caches.active.fetch_add(1, Ordering::Relaxed);
         }
         let mut requested = self.requested();
-        if self.is_enlarged.load(Ordering::Relaxed)
-            && requested == self.pages_of_setting(DEFAULT_CACHE_SIZE.into())
-        {
-            requested = requested.max(self.pages_in(self.caches.limit_bytes / ENLARGED_FRACTION));
+        let quarters = self.quarters.load(Ordering::Relaxed);
+        if quarters > 0 && requested == self.pages_of_setting(DEFAULT_CACHE_SIZE.into()) {
+            requested = requested.max(self.pages_in(self.caches.limit_bytes / 4 * quarters));
         }
         let minimum = if writes {
             self.pages_of(WRITER_KIB << 10)
