@@ -64,7 +64,8 @@ fn a_closed_node_leaves_nothing_behind() {
         // This query never ends.
         let endless = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n) SELECT count(*) FROM n";
         client.send(&statement(endless)).unwrap();
-        node.close(true).unwrap();
+        // A handover gives it a second to end.
+        node.close(round % 3 == 0).unwrap();
         drop(client);
         eventually("descriptors and threads as before", || {
             let now = resource_usage();

@@ -165,28 +165,44 @@ async fn a_refused_message_keeps_its_transaction() {
     assert_eq!(leader.ran(), ["BEGIN", "COMMIT"]);
 }
 
-/// The results exceed what may be held back. The follower has room for the body only.
-#[tokio::test]
-async fn bulk_requests_succeed() {
+/// Posts a request whose results exceed what may be held back, to a follower that has room for the body only. Returns the answer,
+/// and the number of statements that the leader has run.
+async fn bulk(path: &str, body: &str) -> (Json, usize) {
     let ((leader, far), (follower, near)) = (node(1, Leader::Here), node(2, Leader::At(1)));
     follower.peers.lock().insert(1, server(&leader));
     let mut client = Client::of(&server(&follower)).await;
     let _other = occupy(&near, 5 * MIB / 2);
+    let answer = parsed(&client.post(path, body).await);
+    assert_eq!((far.refusals(), near.refusals()), (0, 0));
+    (answer, leader.ran().len())
+}
+
+async fn bulk_inserts(path: &str) {
     let count = 30_000;
-    for path in ["/db/execute", "/db/execute?transaction&pretty"] {
-        let answer = parsed(&client.post(path, &inserts(count)).await);
-        let result = json!({"last_insert_id": 1_000_000, "rows_affected": 1});
-        assert_eq!(answer, json!({"results": vec![result; count]}));
-        assert_eq!(leader.ran().len(), count + 2);
-    }
+    let result = json!({"last_insert_id": 1_000_000, "rows_affected": 1});
+    let expected = (json!({"results": vec![result; count]}), count + 2);
+    assert_eq!(bulk(path, &inserts(count)).await, expected);
+}
+
+#[tokio::test]
+async fn a_bulk_request_succeeds() {
+    bulk_inserts("/db/execute").await;
+}
+
+#[tokio::test]
+async fn a_bulk_transaction_succeeds() {
+    bulk_inserts("/db/execute?transaction&pretty").await;
+}
+
+#[tokio::test]
+async fn a_bulk_batch_succeeds() {
     let count = 15_000;
     let request = pipeline(&Json::Null, batch(vec![insert_step(); count]));
-    let answer = parsed(&client.post("/v3/pipeline", &request).await);
+    let (answer, ran) = bulk("/v3/pipeline", &request).await;
     let result = &answer["results"][0]["response"]["result"];
     assert_eq!(result["step_errors"], json!(vec![Json::Null; count]));
     assert_eq!(result["step_results"][count - 1]["affected_row_count"], 1);
-    assert_eq!(leader.ran().len(), count);
-    assert_eq!((far.refusals(), near.refusals()), (0, 0));
+    assert_eq!(ran, count);
 }
 
 /// Results are held back in many chunks, and all are replaced.

@@ -54,9 +54,14 @@ struct Fixture {
 
 impl Fixture {
     async fn start(route: Route) -> Self {
+        Self::with_busy_timeout(route, PATIENCE).await
+    }
+
+    /// A client cannot choose its own timeout on each route, because it sends none to dqlite.
+    async fn with_busy_timeout(route: Route, timeout: Duration) -> Self {
         let directory = tempdir().unwrap();
         let mut options = Options::default();
-        options.busy_timeout = PATIENCE;
+        options.busy_timeout = timeout;
         (options.idle_writer, options.idle_transaction) = (NEVER, NEVER);
         let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy_address = proxy.local_addr().unwrap().to_string();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ferrolite_client::{Client, Error, ErrorCode, TransactionMode, Value};
 use tokio::task::JoinSet;
 
-use super::{ENDLESS, Fixture, PATIENCE, Route, on_each_route};
+use super::{ENDLESS, Fixture, PATIENCE, ROUTES, Route, on_each_route};
 use crate::support::eventually;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -35,9 +35,8 @@ async fn a_cancelled_script_releases_its_lock() {
     on_each_route(async |fixture| {
         let db = fixture.client().await;
         let script = format!("BEGIN IMMEDIATE; INSERT INTO t VALUES (-1, 0); {ENDLESS}; COMMIT");
-        let impatient = fixture
-            .builder()
-            .connection_setup("PRAGMA busy_timeout = 1");
+        let impatient = fixture.node.client_builder().database("app");
+        let impatient = impatient.connection_setup("PRAGMA busy_timeout = 1");
         let impatient = impatient.connect().await.unwrap();
         let is_locked = async || impatient.transaction().await.err().filter(Error::is_busy);
         tokio::select! {
@@ -238,11 +237,9 @@ async fn a_wrong_number_of_values_changes_nothing() {
 /// A caller that believes `is_retryable` would apply the first statement twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partly_committed_script_is_not_retryable() {
-    on_each_route(async |fixture| {
-        let builder = fixture
-            .builder()
-            .connection_setup("PRAGMA busy_timeout = 1");
-        let db = builder.connect().await.unwrap();
+    for route in ROUTES {
+        let fixture = Fixture::with_busy_timeout(route, Duration::from_millis(1)).await;
+        let db = fixture.client().await;
         let mut session = db.session().await.unwrap();
         let insert = "INSERT INTO t(a) VALUES (1)";
         for (before, in_session) in [(0, false), (1, true)] {
@@ -275,8 +272,7 @@ async fn a_partly_committed_script_is_not_retryable() {
             // A drop would roll back in the background, and the next round does not wait for locks.
             lock.rollback().await.unwrap();
         }
-    })
-    .await;
+    }
 }
 
 /// Spawns a task, and returns once it has been polled.
