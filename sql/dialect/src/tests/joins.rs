@@ -119,6 +119,30 @@ fn a_page_is_read_from_the_index_that_has_its_whole_order() {
     assert!(cost < ROWS / 4, "{cost}: {}", rewritten(&connection, sql));
 }
 
+/// An index on a flag seems as good as any without statistics. With them, it seems to make the OR as costly as a scan.
+#[test]
+fn a_flag_is_not_searched_by_itself_beside_a_better_index() {
+    let connection = database(&[
+        "CREATE TABLE job(id INTEGER PRIMARY KEY, queue INT, owner INT, done INT, note TEXT)",
+        "CREATE INDEX by_flag ON job(done)",
+        "CREATE INDEX by_queue ON job(queue, done)",
+        "CREATE INDEX by_owner ON job(owner) WHERE done = 0",
+        "INSERT INTO job SELECT value, value / 4, value / 3, value % 2, '' FROM generate_series(1, 1000)",
+    ]);
+    for _ in 0..2 {
+        for condition in [
+            "done = 0 AND queue IN (5, 6, 7, 8)",
+            "done IN (0, 1) AND queue = 9 ORDER BY id DESC LIMIT 5",
+            "queue = 9 OR owner = 70 AND done = 0",
+        ] {
+            let sql = format!("SELECT note FROM job WHERE {condition}");
+            let cost = cost(&connection, &sql);
+            assert!(cost < ROWS / 2, "{cost}: {}", rewritten(&connection, &sql));
+        }
+        connection.execute("ANALYZE").unwrap();
+    }
+}
+
 #[test]
 fn a_join_starts_with_the_table_that_a_partial_index_narrows() {
     let connection = database(&[

@@ -28,6 +28,8 @@ pub(super) const TWO_BOUNDS: f64 = 1.0 / 64.0;
 pub(super) const NULLS: f64 = 1.0 / 4.0;
 /// The share that a partial index has, that IS NOT NULL leaves, and that several columns of a unique key leave.
 pub(super) const HALF: f64 = 1.0 / 2.0;
+/// The seeks for this many values of a list are negligible.
+pub(super) const SHORT_LIST: u32 = 10;
 /// SQLite's threshold for a skip-scan: the average number of rows with the same value in the skipped column.
 pub(super) const MIN_SKIPPED_ROWS: f64 = 18.0;
 /// The least cost of an index entry. The widest costs as much as a row, and so does the lookup of its row.

@@ -11,7 +11,7 @@ use turso_parser::ast::Expr;
 
 use super::cost::{
     CONSTANT, EQUAL_ROWS, Estimate, FLAG, FURTHER_EQUALITY, HALF, MIN_SKIPPED_ROWS, NULLS,
-    ONE_BOUND, SHARED_COLUMN, SPARED_LOOKUPS, TWO_BOUNDS, is_flag, seek, selectivity,
+    ONE_BOUND, SHARED_COLUMN, SHORT_LIST, SPARED_LOOKUPS, TWO_BOUNDS, is_flag, seek, selectivity,
 };
 use super::query::{Choice, Key, Kind, Member, Query, Set, Term, Test, bit};
 use super::trees::{Tree, tree};
@@ -74,11 +74,18 @@ pub(super) struct Options<'q> {
 
 impl<'q> Options<'q> {
     /// Whether another path searches by all conditions that this one does, and by more. That never reads more rows, whatever
-    /// the estimates are. It takes more seeks, however, if it begins with a further list.
+    /// the estimates are. A further list multiplies the seeks, however. That is certain to pay only for a few, or in place of flags.
     pub(super) fn is_dominated(&self, path: &Path<'q>) -> bool {
+        let by = || path.by.iter();
+        let free_values = match () {
+            () if by().all(|it| it.value().is_some_and(is_flag)) => u32::MAX,
+            () if by().any(|it| it.is_list()) => 1,
+            () => SHORT_LIST,
+        };
         let extends = |other: &Rc<Path<'q>>| {
-            let adds_list = (other.by.first())
-                .is_some_and(|it| it.is_list() && path.used & bit(it.conjunct) == 0);
+            let adds_list = other.by.first().is_some_and(|it| {
+                it.test.values() > Some(free_values) && path.used & bit(it.conjunct) == 0
+            });
             !other.skips && !adds_list && other.used != path.used && path.used & !other.used == 0
         };
         path.used != 0 && !path.is_whole_key && self.all.iter().any(extends)
@@ -127,7 +134,7 @@ impl<'q> Paths<'q> {
             let indexes = table.table.map(|_| None).into_iter();
             let indexes = indexes.chain(table.indexes.iter().map(|it| Some(*it)));
             indexes
-                .filter_map(|index| tree(query, at, table, index))
+                .filter_map(|index| tree(query, at, table, index, &[]))
                 .collect()
         });
         Self {
@@ -531,10 +538,11 @@ impl<'q> Paths<'q> {
                 .iter()
                 .filter(|it| it.needs & !before == 0 && it.test != Test::NotNull);
             let terms: Vec<_> = own.chain(common.clone()).collect();
-            let paths = self
-                .trees(at)
-                .iter()
-                .map(|it| self.search(at, table, it, &terms));
+            let partial = table.indexes.iter().filter(|it| it.where_clause.is_some());
+            let partial = partial.filter_map(|it| tree(self.query, at, table, Some(it), side));
+            let partial: Vec<_> = partial.collect();
+            let trees = self.trees(at).iter().chain(&partial);
+            let paths = trees.map(|it| self.search(at, table, it, &terms));
             let is_own = |term: &&Term<'_>| term.conjunct == choice.conjunct;
             let paths = paths.filter(|it| !it.skips && it.by.iter().any(is_own));
             let path = paths.min_by(|one, other| one.each.cost.total_cmp(&other.each.cost))?;

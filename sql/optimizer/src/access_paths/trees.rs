@@ -75,12 +75,14 @@ impl Tree<'_> {
     }
 }
 
-/// Returns `None` if the table's hint excludes the index, or if it is partial and may lack some of the rows.
+/// Returns `None` if the table's hint excludes the index, or if it is partial and may lack some of the rows. `side` has the terms of
+/// one side of an OR, whose rows suffice.
 pub(super) fn tree<'q>(
     query: &'q Query<'q>,
     at: usize,
     table: &Member<'q>,
     index: Option<&'q Index>,
+    side: &[Term<'q>],
 ) -> Option<Tree<'q>> {
     let is_allowed = match table.hint {
         Some(Indexed::IndexedBy(name)) => {
@@ -115,7 +117,9 @@ pub(super) fn tree<'q>(
         return Some(tree);
     };
     for part in conjuncts_of(index.where_clause.as_deref()) {
-        tree.predicate |= bit(query.filters(at).find(|(_, it)| is_same(it, part))?.0);
+        let own = side.iter().filter(|it| it.needs == 0);
+        let mut known = (query.filters(at)).chain(own.map(|it| (it.conjunct, it.condition)));
+        tree.predicate |= bit(known.find(|(_, it)| is_same(it, part))?.0);
     }
     if tree.predicate != 0 {
         tree.entries = statistics::entries(index, query.schema).unwrap_or(tree.entries * HALF);

@@ -74,6 +74,9 @@ fn is_dense<'q>(paths: &Paths<'q>, step: &Step<'q>, options: &Options<'q>) -> bo
             each => by_share.min(found * each),
         }
     });
+    // The values of a list are often states, each of which has many rows.
+    let is_listed = path.by.first().is_some_and(|it| it.is_list());
+    let excess = if is_listed { 1.0 } else { MAX_EXCESS };
     // A constant may well be a frequent value, such as a state. The value of another row is rather a key.
     let is_narrower = |rival: &Rc<Path<'q>>| {
         let mut further = rival
@@ -81,7 +84,7 @@ fn is_dense<'q>(paths: &Paths<'q>, step: &Step<'q>, options: &Options<'q>) -> bo
             .iter()
             .filter(|it| path.used & bit(it.conjunct) == 0);
         match further.all(|it| paths.query.is_constant(it)) {
-            true => path.nominal > MAX_EXCESS * rival.nominal,
+            true => path.nominal > excess * rival.nominal,
             false => path.each.rows > MAX_EXCESS * rival.each.rows,
         }
     };
