@@ -6,6 +6,7 @@
 use std::error::Error;
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ferrolite_backup::{Cluster, End, LogRange, Snapshot, Time};
@@ -14,6 +15,10 @@ use ferrolite_consensus::{
     AppendOutcome, Body, Configuration, Entry, EntryKind, HardState, Member, Message, Position,
     Role, SnapshotMeta,
 };
+use ferrolite_fuzz::trust::{INVITATION, key_of};
+use ferrolite_tls::managed::{Presenter, client_config};
+use ferrolite_tls::rustls::ClientConnection;
+use ferrolite_tls::rustls::client::ResolvesClientCert;
 use ferrolite_wal::frames::{Base, ENCODING_WHOLE, PartWriter, Previous, TransactionId};
 use ferrolite_wal::view::FrameLocation;
 use ferrolite_wire::{Header, RowsEncoder, ValueRef};
@@ -29,6 +34,7 @@ fn main() -> Outcome {
     wire()?;
     consensus()?;
     frames()?;
+    trust()?;
     tapes()
 }
 
@@ -40,6 +46,32 @@ fn seed(target: &str, name: &str, bytes: &[u8]) -> Outcome {
     let dir = root().join("corpus").join(target);
     fs::create_dir_all(&dir)?;
     Ok(fs::write(dir.join(name), bytes)?)
+}
+
+/// Writes the chain of an invited node, that of a stranger who has copied its endorsement, and the start of a handshake.
+fn trust() -> Outcome {
+    seed(
+        "trust_invitation",
+        "invitation",
+        INVITATION.expose().as_bytes(),
+    )?;
+    let secret = format!(" ferrolite-secret-{}\r\n", "C3".repeat(32));
+    seed("trust_invitation", "secret", secret.as_bytes())?;
+    let [invited, stranger] = [1, 2].map(|node| Arc::new(Presenter::new(key_of(node), [])));
+    invited.sign_with(None, &[INVITATION.join_key()])?;
+    let chain = |node: &Presenter| -> Result<Vec<u8>, Box<dyn Error>> {
+        let mut bytes = Vec::new();
+        for der in &node.resolve(&[], &[]).ok_or("no chain")?.cert {
+            bytes.extend(u16::try_from(der.len())?.to_le_bytes().iter().chain(&**der));
+        }
+        Ok(bytes)
+    };
+    seed("trust_handshake", "invited", &chain(&invited)?)?;
+    let copied = [chain(&stranger)?, chain(&invited)?].concat();
+    seed("trust_handshake", "stranger", &copied)?;
+    let (config, mut hello) = (client_config(Some(invited), |_| true)?, Vec::new());
+    ClientConnection::new(config, "localhost".try_into()?)?.write_tls(&mut hello)?;
+    seed("trust_handshake", "hello", &hello)
 }
 
 /// Writes a listing with two clusters, a gap and foreign files, and the content of each kind of object for the target

@@ -39,6 +39,8 @@ pub mod search;
 #[cfg(feature = "sql")]
 pub mod sql;
 pub mod tape;
+#[cfg(feature = "trust")]
+pub mod trust;
 #[cfg(feature = "users")]
 pub mod users;
 #[cfg(feature = "wal")]
@@ -73,6 +75,8 @@ pub fn targets() -> Vec<(&'static str, Target)> {
         search::TARGETS,
         #[cfg(feature = "sql")]
         sql::TARGETS,
+        #[cfg(feature = "trust")]
+        trust::TARGETS,
         #[cfg(feature = "users")]
         users::TARGETS,
         #[cfg(feature = "wal")]

@@ -166,6 +166,7 @@ replays! {
     "http" http_connection
     "node" node_files
     "node" node_peer
+    "node" node_settings
     "pager" pager_changes
     "pager" pager_content
     "pager" pager_snapshot
@@ -175,6 +176,8 @@ replays! {
     "search" search_query
     "sql" sql_functions
     "sql" sql_rewriter
+    "trust" trust_handshake
+    "trust" trust_invitation
     "users" users_text
     "wal" wal_frames
     "wal" wal_log
@@ -190,14 +193,19 @@ replays! {
 /// Every target that has a program or seeds must be listed here, or it would go untested.
 #[test]
 fn every_target_is_replayed() {
-    let programs = ["fuzz_targets", "fuzz_targets/node", "fuzz_targets/sql"];
+    let programs = [
+        "fuzz_targets",
+        "fuzz_targets/node",
+        "fuzz_targets/sql",
+        "fuzz_targets/trust",
+    ];
     for dirs in [&programs[..], &["corpus"]] {
         let read = |dir| std::fs::read_dir(manifest_dir().join(dir)).expect("it is there");
         let mut names: Vec<_> = dirs
             .iter()
             .flat_map(read)
             .map(|entry| entry.expect("it was listed").path())
-            .filter(|path| !path.ends_with("node") && !path.ends_with("sql"))
+            .filter(|path| !programs.iter().any(|it| path.ends_with(it)))
             .filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned()))
             .collect();
         names.sort();

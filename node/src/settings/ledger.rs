@@ -33,7 +33,7 @@ impl Ledger {
         })
     }
 
-    pub(super) fn into_records(self) -> Records {
+    pub(crate) fn into_records(self) -> Records {
         self.records
     }
 

@@ -15,6 +15,7 @@ mod formats;
 mod network;
 mod node;
 mod session;
+mod settings;
 mod world;
 
 pub use self::backup::{Restored, SimBackup, backup_settings};
@@ -23,5 +24,6 @@ pub use self::formats::Format;
 pub use self::network::Network;
 pub use self::node::{Greeting, Original, Setup, SimNode, SimStatus};
 pub use self::session::{Refused, Session as SimSession};
+pub use self::settings::SimSettings;
 pub use self::world::{BEGINNING, SimClock};
 pub use crate::liveness::{Liveness, Redial};

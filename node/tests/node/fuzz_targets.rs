@@ -1,13 +1,20 @@
-//! Runs the fuzz targets `node_*` on their seeds, and on every truncation and changed byte of them.
+//! Runs the fuzz targets `node_*` on their seeds and every truncation of them, and on every changed byte of the binary ones.
 //!
 //! The test is here because this workspace already builds the engine; `fuzz/` would build it again.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use ferrolite_node::simulation::Format;
+use ferrolite_node::simulation::{Format, SimSettings};
 
 #[path = "../../../fuzz/src/node.rs"]
 mod layer;
+
+fn seeds(target: &str) -> impl Iterator<Item = (PathBuf, Vec<u8>)> {
+    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus");
+    let paths = std::fs::read_dir(corpus.join(target)).unwrap();
+    let paths = paths.map(|it| it.unwrap().path());
+    paths.map(|path| (path.clone(), std::fs::read(path).unwrap()))
+}
 
 #[test]
 fn files_and_messages_round_trip_or_are_rejected() {
@@ -16,10 +23,7 @@ fn files_and_messages_round_trip_or_are_rejected() {
         [Format::Hello, Format::Answer, Format::Message],
     ];
     for ((name, target), formats) in layer::TARGETS.iter().zip(formats) {
-        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus");
-        for entry in std::fs::read_dir(corpus.join(name)).unwrap() {
-            let path = entry.unwrap().path();
-            let seed = std::fs::read(&path).unwrap();
+        for (path, seed) in seeds(name) {
             let is_exact = |format: &Format| format.reencode(&seed).as_ref() == Some(&seed);
             assert!(formats.iter().any(is_exact), "{}", path.display());
             for at in 0..seed.len() {
@@ -31,5 +35,14 @@ fn files_and_messages_round_trip_or_are_rejected() {
                 }
             }
         }
+    }
+}
+
+#[test]
+fn commands_override_the_settings_of_all_members() {
+    let expected = SimSettings::default().command("voters", Some("05"));
+    assert_eq!(expected.as_deref(), Some("5"));
+    for (_, seed) in seeds("node_settings") {
+        (0..=seed.len()).for_each(|at| layer::node_settings(&seed[..at]));
     }
 }
