@@ -64,8 +64,8 @@ class Bank:
         self.migrations, self.threads = [("0 tables", SCHEMA)], {}
         self.owner = self.connect()
 
-    def connect(self):
-        url = f"ferrolite://{','.join(self.deployment.addresses)}/{DATABASE}"
+    def connect(self, database=DATABASE):
+        url = f"ferrolite://{','.join(self.deployment.addresses)}/{database}"
         return ferrolite.connect(url, user="app", password=PASSWORD, tls_ca=self.deployment.ca, isolation_level=None)
 
     def migrate(self):
