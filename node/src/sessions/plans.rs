@@ -58,6 +58,8 @@ pub(crate) struct Traits {
 
 impl Traits {
     fn of(statement: &mut Statement, cost: Cost) -> Self {
+        // First, because it caches the analysis that `is_shareable` needs too.
+        let is_shallow = statement.is_shallow();
         let kind = if statement.is_transaction_control() {
             Kind::Control
         } else if statement.is_shareable() {
@@ -70,7 +72,7 @@ impl Traits {
         Self {
             kind,
             needs_lock: statement.needs_write_lock(),
-            is_shallow: statement.is_shallow(),
+            is_shallow,
             cost,
         }
     }
