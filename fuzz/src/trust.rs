@@ -41,6 +41,13 @@ pub fn trust_invitation(data: &[u8]) {
     assert_eq!(again.is_invitation, string.is_invitation, "{text}");
     assert!(again.join_key() == string.join_key(), "{text}");
     assert_eq!(again.servers, string.servers, "{text}");
+    assert!(
+        string
+            .servers
+            .iter()
+            .all(|it| !it.is_empty() && it.trim() == it),
+        "{text}"
+    );
     assert!(!format!("{string:?}").contains("ferrolite-"));
     let (join, welcome) = (string.join_key(), string.welcome_key());
     assert!(join != welcome && ![join, welcome].contains(&string.authority_key()));

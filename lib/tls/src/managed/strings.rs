@@ -103,13 +103,17 @@ impl FromStr for JoinString {
         };
         let text = text.trim();
         let (text, servers) = text.split_once('@').unwrap_or((text, ""));
+        let servers = servers.split(',').map(str::trim);
         let digits = text.strip_prefix(SECRET).or(text.strip_prefix(INVITATION));
         Ok(Self {
             bytes: digits
                 .and_then(|it| from_hex(it).ok())
                 .ok_or_else(invalid)?,
             is_invitation: text.starts_with(INVITATION),
-            servers: servers.split_terminator(',').map(str::to_owned).collect(),
+            servers: servers
+                .filter(|it| !it.is_empty())
+                .map(Into::into)
+                .collect(),
         })
     }
 }
