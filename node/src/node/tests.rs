@@ -9,8 +9,8 @@ mod engine_failure;
 mod engines;
 #[cfg(feature = "http")]
 mod health;
+mod overlapping_reads;
 mod replacement;
-mod shared_reads;
 pub(super) mod slow_disk;
 mod statement_cache;
 mod write_path;

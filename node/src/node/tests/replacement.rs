@@ -1,7 +1,7 @@
 //! Requests that arrive while an import replaces their database.
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ferrolite_client::{Client, Error, ImportOptions};
@@ -10,11 +10,14 @@ use tempfile::TempDir;
 
 use super::slow_disk::Gate;
 use super::write_path::bootstrap;
-use super::{session, sum};
+use super::{ClientDatabase, Level, OpenOptions, session, sum};
+use crate::functions::FunctionKind;
 use crate::node::Node;
 use crate::options::Options;
+use crate::replica::handle::Handle;
 use crate::sessions::import::FileUpload;
 use crate::sessions::internal_queries::query;
+use crate::sessions::staleness::Staleness;
 use crate::sessions::waiting::wait_for_write_lock;
 
 /// Only a failing test waits this long.
@@ -126,4 +129,37 @@ async fn the_wait_ends_with_the_busy_timeout() {
         let is_busy = matches!(error, Error::Server { code, .. } if code == ErrorCode::BUSY);
         assert!(is_busy, "{request}: {error}");
     }
+}
+
+/// A read may have run, or its node may have been paused, for longer than the busy timeout when its engine is closed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stale_read_is_repeated_after_its_deadline() {
+    let directory = tempfile::tempdir().unwrap();
+    let doomed = Arc::new(Mutex::new(None::<Handle>));
+    let pending = Arc::clone(&doomed);
+    let builder = Node::builder(1, "127.0.0.1:0", directory.path());
+    let builder = builder.function("reopens", 0, FunctionKind::Volatile, move |_| {
+        let handle = pending.lock().unwrap().take();
+        let handle = handle.inspect(|it| {
+            it.registry.block("main");
+            it.registry.release("main");
+        });
+        Ok(i64::from(handle.is_some()))
+    });
+    let node = builder.bootstrap().start().await.unwrap();
+    session(&node, "main", "CREATE TABLE t(n)").await;
+    let options = OpenOptions {
+        name: "main",
+        level: Level::Read,
+        staleness: Some(Staleness::Unlimited),
+        busy_timeout: Duration::ZERO,
+        interrupts: Arc::default(),
+    };
+    let mut reader = ClientDatabase::lazy(&node.handle, options);
+    *doomed.lock().unwrap() = Some(node.handle.clone());
+    // The first run ends only with its engine.
+    let sql = "WITH RECURSIVE c(i) AS (SELECT reopens() UNION ALL SELECT i FROM c WHERE i) SELECT count(*) FROM c";
+    let rows = query(&mut reader, sql, Vec::new()).await;
+    assert_eq!(rows.unwrap(), [[Value::Integer(1)]]);
+    assert!(doomed.lock().unwrap().is_none());
 }

@@ -125,7 +125,7 @@ impl ClientDatabase {
             let waited = Box::pin(self.wait_for_schema(prepared.is_err())).await;
             match waited.and(prepared) {
                 Err(_) if attempt.in_transaction && self.abort_if_closed() => {}
-                Err(_) if std::mem::take(&mut is_unconfirmed) || self.may_retry(&attempt) => {}
+                Err(_) if std::mem::take(&mut is_unconfirmed) || self.may_retry(&mut attempt) => {}
                 prepared => return prepared,
             }
         }

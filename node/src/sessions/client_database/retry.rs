@@ -27,6 +27,8 @@ pub(crate) struct Attempt {
     pub(crate) in_transaction: bool,
     /// Set for a [linearizable](super::linearizable) session.
     pub(crate) arrival: Arrival,
+    /// The deadline has been renewed for a retry.
+    pub(crate) is_renewed: bool,
 }
 
 /// An open database and, on a follower, the attachment that keeps it open.
@@ -50,6 +52,7 @@ impl ClientDatabase {
             deadline: arrived + self.busy_timeout.max(wait),
             in_transaction: self.session_has_transaction(),
             arrival,
+            is_renewed: false,
         }
     }
 
@@ -91,14 +94,17 @@ impl ClientDatabase {
     }
 
     /// Whether a failed statement may be retried: it is a stale read outside a transaction, and its database was closed
-    /// under it.
-    pub(super) fn may_retry(&mut self, attempt: &Attempt) -> bool {
+    /// under it. The first retry renews the deadline, which a long read or a pause of the node may have used up.
+    pub(super) fn may_retry(&mut self, attempt: &mut Attempt) -> bool {
         let only_read = self.session().is_ok_and(|session| session.only_read);
-        self.staleness.is_some()
-            && only_read
-            && !self.is_usable()
-            && !attempt.in_transaction
-            && Instant::now() < attempt.deadline
+        if self.staleness.is_none() || !only_read || self.is_usable() || attempt.in_transaction {
+            return false;
+        }
+        if std::mem::replace(&mut attempt.is_renewed, true) {
+            return Instant::now() < attempt.deadline;
+        }
+        attempt.deadline += attempt.arrived.elapsed();
+        true
     }
 
     /// Ensures that there is a session on the leader, as a linearizable statement requires. A session from an earlier

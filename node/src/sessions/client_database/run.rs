@@ -288,7 +288,7 @@ impl ClientDatabase {
                         return Err(Failure::snapshot_lost());
                     }
                 }
-                Err(_) if !delivery.has_output && self.may_retry(&attempt) => {}
+                Err(_) if !delivery.has_output && self.may_retry(&mut attempt) => {}
                 done => return done,
             }
         }
