@@ -3,6 +3,9 @@
 //! No system can recover from the corruption of a sole copy. Faults therefore neither corrupt data that no other member
 //! has, nor remove the last member that can repair earlier corruption. Spares do not count, because their copies are
 //! missing or outdated.
+//!
+//! A node with a corrupt log cannot be elected, and refuses its vote to a shorter log. It thus counts as a failed voter, of which
+//! two voters tolerate none. So no removal leaves a corrupted node with a single other voter.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +58,9 @@ impl Redundancy {
         let is_member = status.members.iter().any(|(id, _)| *id == CORRUPT_NODE);
         match self.corrupted {
             Some(index) if is_member && id != CORRUPT_NODE => {
-                self.replicas(status, index).any(|other| other != id)
+                let voters = || status.voters.iter().filter(|voter| **voter != id);
+                let is_pair = voters().count() == 2 && voters().any(|it| *it == CORRUPT_NODE);
+                !is_pair && self.replicas(status, index).any(|other| other != id)
             }
             _ => true,
         }
@@ -114,6 +119,15 @@ mod tests {
         assert!(!redundancy.admit_corruption());
         redundancy.observe(2, &status(&[1, 2], 9));
         assert!(redundancy.admit_corruption());
+    }
+
+    #[test]
+    fn a_corrupted_node_is_not_left_with_one_other_voter() {
+        let (mut redundancy, leader) = (observed(&[1, 2, 3], [9; 4]), status(&[1, 2, 3], 9));
+        assert!(redundancy.allows_removal(&leader, 3));
+        assert!(redundancy.admit_corruption());
+        let allowed = [1, 2, 3, 4].map(|id| redundancy.allows_removal(&leader, id));
+        assert_eq!(allowed, [true, false, false, true]);
     }
 
     #[test]
