@@ -197,6 +197,7 @@ pub use metrics::Metrics;
 pub use options::{Lease, Options};
 pub use quorum::VoteResult;
 pub use raft::Raft;
+pub use reads::Standing;
 pub use records::Records;
 pub use recovery::{Recovered, bootstrap, force_configuration, force_members};
 pub use replication::Proposed;

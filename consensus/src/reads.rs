@@ -15,6 +15,9 @@
 //! this term. No round starts for a read that such appends already cover. Their responses wait for the followers' disks, so the leader
 //! relies on them only while they are about as quick as rounds. If they stall, the next regular heartbeat confirms the read.
 //!
+//! A **follower's query** is evidence too: it shows that its sender had seen no later term when its reads began. Where the two nodes are
+//! a quorum, as with three voters, the leader [answers](Raft::read_index_for) without a round.
+//!
 //! A **lease** avoids the round. After the start of an acknowledged round, leader stickiness (see `election.rs`)
 //! prevents another election for the minimum election timeout. `TimeoutNow` overrides stickiness, so a leader that has
 //! sent it uses no lease for the rest of its term.
@@ -26,8 +29,9 @@
 use alloc::collections::VecDeque;
 
 use crate::action::{Action, ReadError, State};
-use crate::entry::{Index, NodeId};
+use crate::entry::{Incarnation, Index, NodeId, Term};
 use crate::message::Body;
+use crate::quorum::VoteResult;
 use crate::raft::Raft;
 use crate::replication::progress::{Mode, Progress};
 
@@ -39,6 +43,15 @@ const MAX_STARTED_ROUNDS: usize = 1024;
 const IDLE_HEARTBEATS_PER_TIMEOUT: u64 = 3;
 /// Number of idle heartbeats that repeat a round number before a new round starts.
 const MAX_ROUND_REPEATS: u32 = 6;
+
+/// What a follower sends with its query for a read index. See [`Raft::read_index_for`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Standing {
+    /// Its current term.
+    pub term: Term,
+    /// Its incarnation. Another one may have forgotten a later term.
+    pub incarnation: Incarnation,
+}
 
 /// A read, and the first round and the first append that follow it.
 #[derive(Debug)]
@@ -144,6 +157,30 @@ impl Raft {
                 seq,
             });
         }
+    }
+
+    /// Returns this node's standing, which confirms only the reads that have begun before this call.
+    #[must_use]
+    pub const fn standing(&self) -> Standing {
+        Standing {
+            term: self.hard.term,
+            incarnation: self.options.incarnation,
+        }
+    }
+
+    /// Returns the read index for the reads that began on `peer` before it took its `standing`, if that and this leader
+    /// make a quorum. Otherwise they need an [`Event::Read`](crate::Event::Read).
+    #[must_use]
+    pub fn read_index_for(&self, peer: NodeId, standing: Standing) -> Option<Index> {
+        let members = self.configurations.current();
+        let agrees = |id| Some(id == self.options.id || id == peer);
+        let is_confirmed = !self.halted
+            && self.state == State::Leader
+            && self.has_committed_in_term()
+            && standing.term == self.hard.term
+            && members.member(peer)?.accepts(standing.incarnation)
+            && members.vote_result(agrees) == VoteResult::Won;
+        is_confirmed.then_some(self.commit)
     }
 
     /// Returns when the leader's lease expires, in milliseconds on this node's clock, or 0 if there is no lease. Until

@@ -11,7 +11,7 @@
 //!   2 progress  u64 log index up to which the sender's database files hold everything
 //!
 //! freshness  u8 'F' · u8 version = 1 · u8 kind
-//!   0 question  u64 number of the question
+//!   0 question  u64 number of the question; from cluster version 2 also u64 term · u64 incarnation of the sender
 //!   1 answer    u64 number of the question · u64 commit index
 //!   2 domain    u64 failure domain of the sender
 //!   3 readers   u64 0; from cluster version 2
@@ -32,7 +32,7 @@ pub(crate) mod spare;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::message::codec;
-use ferrolite_consensus::{Index, Message, NodeId};
+use ferrolite_consensus::{Index, Message, NodeId, Standing};
 
 use self::history::{HISTORY, HistoryMessage};
 use self::pacing::{PACING, PacingMessage};
@@ -219,7 +219,10 @@ impl PageMessage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FreshnessMessage {
     /// Requests the leader's commit index.
-    Question { number: u64 },
+    Question {
+        number: u64,
+        standing: Option<Standing>,
+    },
     /// Everything up to this index is committed, and nothing after it was when the query was sent.
     Answer { number: u64, commit: Index },
     /// Requests the receiver's failure domain.
@@ -233,17 +236,24 @@ pub(crate) enum FreshnessMessage {
 impl FreshnessMessage {
     fn encode(self) -> Bytes {
         let (kind, number) = match self {
-            Self::Question { number } => (FRESHNESS_QUESTION, number),
+            Self::Question { number, .. } => (FRESHNESS_QUESTION, number),
             Self::Answer { number, .. } => (FRESHNESS_ANSWER, number),
             Self::WhichDomain => (FRESHNESS_QUESTION, DOMAIN_QUERY),
             Self::Domain(domain) => (FRESHNESS_DOMAIN, domain),
             Self::HasReaders => (FRESHNESS_READERS, 0),
         };
-        let mut out = BytesMut::with_capacity(19);
+        let mut out = BytesMut::with_capacity(27);
         out.put_slice(&[FRESHNESS, FRESHNESS_VERSION, kind]);
         out.put_u64_le(number);
-        if let Self::Answer { commit, .. } = self {
-            out.put_u64_le(commit);
+        match self {
+            Self::Answer { commit, .. } => out.put_u64_le(commit),
+            Self::Question {
+                standing: Some(it), ..
+            } => {
+                out.put_u64_le(it.term);
+                out.put_u64_le(it.incarnation);
+            }
+            _ => {}
         }
         out.freeze()
     }
@@ -255,7 +265,16 @@ impl FreshnessMessage {
         let number = bytes.try_get_u64_le().ok()?;
         let message = match kind {
             FRESHNESS_QUESTION if number == DOMAIN_QUERY => Self::WhichDomain,
-            FRESHNESS_QUESTION => Self::Question { number },
+            FRESHNESS_QUESTION => {
+                let standing = match bytes.is_empty() {
+                    true => None,
+                    false => Some(Standing {
+                        term: bytes.try_get_u64_le().ok()?,
+                        incarnation: bytes.try_get_u64_le().ok()?,
+                    }),
+                };
+                Self::Question { number, standing }
+            }
             FRESHNESS_DOMAIN => Self::Domain(number),
             FRESHNESS_READERS if number == 0 => Self::HasReaders,
             FRESHNESS_ANSWER => Self::Answer {
@@ -297,7 +316,7 @@ mod tests {
         let other = PeerMessage::decode(2, Bytes::from_static(&[0; 40]));
         assert!(other.is_err());
         assert!(PeerMessage::decode(2, Bytes::new()).is_err());
-        let said = PeerMessage::Freshness(FreshnessMessage::Question { number: 7 });
+        let said = PeerMessage::Freshness(FreshnessMessage::Domain(7));
         let (head, rest) = said.encode();
         assert!(rest.is_empty());
         assert_eq!(PeerMessage::decode(2, head), Ok(said));
@@ -324,7 +343,8 @@ mod tests {
         #[test]
         fn freshness_messages_round_trip(number in ..u64::MAX, commit in any::<u64>()) {
             for message in [
-                FreshnessMessage::Question { number },
+                FreshnessMessage::Question { number, standing: None },
+                FreshnessMessage::Question { number, standing: Some(Standing { term: commit, incarnation: !commit }) },
                 FreshnessMessage::Answer { number, commit },
                 FreshnessMessage::WhichDomain,
                 FreshnessMessage::Domain(number),

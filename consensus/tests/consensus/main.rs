@@ -13,6 +13,7 @@
 
 mod codec;
 mod divergence;
+mod follower_reads;
 mod golden_files;
 mod invalid_input;
 mod join_order;

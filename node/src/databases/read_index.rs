@@ -2,7 +2,8 @@
 //!
 //! A read needs a *read index*: the commit index of a node that was certainly the leader at some time after the read
 //! arrived. The follower requests it with a [freshness query](crate::messages), which the leader answers like one of
-//! its own reads: after its first commit in the term, and under its lease or after a round of heartbeats.
+//! its own reads: after its first commit in the term, and under its lease or after a round of heartbeats. With three voters, the
+//! query itself replaces that round.
 //!
 //! Queries are numbered, and a read takes an [`Arrival`] with the number of the next one. Only the response to that query
 //! or a later one confirms the read, whichever leader sent it. No clock is involved, so lost, duplicated and reordered

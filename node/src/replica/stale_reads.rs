@@ -16,19 +16,23 @@ const READERS_MS: u64 = 1000;
 impl Replica {
     /// Tells the leader, which has just sent entries, if clients of this node wait for them.
     pub(super) fn announce_readers(&mut self, now: u64, leader: NodeId) {
-        let version = || {
-            self.raft
-                .configuration()
-                .map(Configuration::cluster_version)
-        };
         if now >= self.announce_readers_at
             && (!self.node.following.is_empty() || self.node.journal.readers.has_any())
-            && version() > Some(Configuration::FIRST_CLUSTER_VERSION)
+            && self.is_upgraded()
         {
             self.announce_readers_at = now.saturating_add(READERS_MS / 2);
             self.messages
                 .push((leader, PeerMessage::Freshness(FreshnessMessage::HasReaders)));
         }
+    }
+
+    /// Whether every member knows the messages of the second cluster version.
+    fn is_upgraded(&self) -> bool {
+        let version = self
+            .raft
+            .configuration()
+            .map(Configuration::cluster_version);
+        version > Some(Configuration::FIRST_CLUSTER_VERSION)
     }
 
     /// Handles a request to read a database on this follower.
@@ -92,7 +96,8 @@ impl Replica {
     /// Sends the leader a freshness query for a reader.
     pub(super) fn ask_freshness(&mut self, number: u64) {
         if let Some(leader) = self.leader.filter(|leader| *leader != self.node.id) {
-            let question = FreshnessMessage::Question { number };
+            let standing = self.is_upgraded().then(|| self.raft.standing());
+            let question = FreshnessMessage::Question { number, standing };
             self.messages
                 .push((leader, PeerMessage::Freshness(question)));
         }
@@ -104,9 +109,12 @@ impl Replica {
             FreshnessMessage::HasReaders => {
                 self.raft.expedite(from, now.saturating_add(READERS_MS))
             }
-            FreshnessMessage::Question { number } => {
+            FreshnessMessage::Question { number, standing } => {
                 self.raft.expedite(from, now.saturating_add(READERS_MS));
-                self.question(now, from, number);
+                match standing.and_then(|it| self.raft.read_index_for(from, it)) {
+                    Some(commit) => self.answer_question(from, number, commit),
+                    None => self.question(now, from, number),
+                }
             }
             FreshnessMessage::Answer { number, commit } => {
                 if !self.node.read_index.answered(number, commit) {

@@ -96,10 +96,10 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "read-index-unconfirmed",
         defect: "a node sends a follower its commit index without proof that it leads",
-        edits: &[statements(
+        edits: &[expression(
             "node/src/replica/stale_reads.rs",
-            "self.question(now, from, number)",
-            "self.answer_question(from, number, self.raft.commit())",
+            "standing.and_then(|it| self.raft.read_index_for(from, it))",
+            "Some(self.raft.commit())",
         )],
     },
     Mutant {
