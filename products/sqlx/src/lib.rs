@@ -78,3 +78,8 @@ pub mod any {
 
 #[doc(hidden)]
 pub use sqlx_ferrolite_macros::expand_query as __expand_query;
+
+/// Runs the example of the manual, on the cluster that `tests/run` starts.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/sqlx.md")]
+mod manual {}
