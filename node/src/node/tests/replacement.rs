@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ferrolite_client::{Client, Error, ImportOptions};
+use ferrolite_sql::FunctionKind;
 use ferrolite_wire::{ErrorCode, Value};
 use tempfile::TempDir;
 
 use super::slow_disk::Gate;
 use super::write_path::bootstrap;
 use super::{ClientDatabase, Level, OpenOptions, session, sum};
-use crate::functions::FunctionKind;
 use crate::node::Node;
 use crate::options::Options;
 use crate::replica::handle::Handle;

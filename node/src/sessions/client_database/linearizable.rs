@@ -10,9 +10,10 @@
 use std::sync::Arc;
 
 use ferrolite_consensus::{Index, Role};
+use ferrolite_wire::ErrorCode;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::{Attempt, ClientDatabase};
+use super::{Attempt, ClientDatabase, Source};
 use crate::databases::read_index::{RETRY_INTERVAL, Step};
 use crate::replica::event::Event;
 use crate::sessions::failure::Failure;
@@ -50,11 +51,7 @@ impl ClientDatabase {
             }
             let confirmation = self.confirm(attempt).await?;
             if !self.is_usable() && !attempt.in_transaction {
-                if let Confirmation::ReadIndex(index) = confirmation {
-                    self.wait_until_applied(index, attempt).await?;
-                }
-                // The node is current, so a database that it lacks does not exist.
-                let source = self.source(Staleness::Unlimited, attempt).await?;
+                let source = self.current_source(confirmation, attempt).await?;
                 self.reconnect(source).await?;
             }
             if self.is_usable() && self.catch_up(confirmation, attempt).await? {
@@ -115,13 +112,22 @@ impl ClientDatabase {
         Ok(())
     }
 
-    /// Waits until the replica has applied `index`.
-    async fn wait_until_applied(&self, index: Index, attempt: &Attempt) -> Result<(), Failure> {
-        while self.handle.status.borrow().applied < index {
+    /// Opens the database, which may still have to catch up. That it does not exist is certain only once this node is current.
+    async fn current_source(
+        &self,
+        confirmation: Confirmation,
+        attempt: &Attempt,
+    ) -> Result<Source, Failure> {
+        loop {
+            let applied = self.handle.status.borrow().applied;
+            let is_behind = matches!(confirmation, Confirmation::ReadIndex(it) if applied < it);
+            match self.source(Staleness::Unlimited, attempt).await {
+                Err(failure) if is_behind && failure.code == ErrorCode::DQLITE_NOTFOUND => {}
+                opened => return opened,
+            }
             self.check_progress(attempt)?;
             sleep(REOPEN_PAUSE).await;
         }
-        Ok(())
     }
 
     /// Waits until the session's engine is current. Returns false if it was closed, or the node's role has changed.
