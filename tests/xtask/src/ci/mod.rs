@@ -15,6 +15,8 @@ use crate::Result;
 use crate::repository::Repository;
 
 const STEP_TIMEOUT: &str = "45m";
+/// A background step may get no processor time until all others have ended.
+const BACKGROUND_TIMEOUT: &str = "80m";
 /// On a slow machine, an optional step is left out if it would end later than this after the start. The background steps need the rest.
 const DEADLINE: Duration = Duration::from_mins(36);
 /// The directory of the steps' output, in the target directory.
@@ -183,11 +185,12 @@ fn execute(repository: &Repository, step: &'static Step) -> Result<Outcome> {
         .join(step.name.replace(' ', "-"));
     let log = File::create(&path)?;
     let mut command = repository.command("env");
-    if step.kind == Kind::Background {
-        command.args(["chrt", "--idle", "0"]);
-    }
+    match step.kind {
+        Kind::Background => command.args(["chrt", "--idle", "0", ".ci/step", BACKGROUND_TIMEOUT]),
+        _ => command.args([".ci/step", STEP_TIMEOUT]),
+    };
     command
-        .args([".ci/step", STEP_TIMEOUT, &step.function()])
+        .arg(step.function())
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log);

@@ -92,6 +92,8 @@ pub const STEPS: &[Step] = &[
     step("site",                       Computing,  Nothing,   Always),
     step("licenses",                   Computing,  Nothing,   Always),
     step("resumed release",            Computing,  Nothing,   Always),
+    step("full simulations",           Computing,  TestBuild, Changed(180, &["consensus/src", "wal/src", "pager/src", "node/src/replica", "node/src/storage", "node/src/sessions", "tests/sim"])),
+    step("clippy for sqlx",            Computing,  Nothing,   Changed(120, &["products/sqlx", "lib/client/src", "sql/describe"])),
     step("all SQL forms",              Computing,  TestBuild, Changed(270, &["tests/sql", "sql/dialect", "sql/syntax"])),
     step("SQL cases",                  Computing,  TestBuild, Changed(240, &["tests/sql", "node/src/thresholds"])),
     step("full SQL tests",             Computing,  TestBuild, Changed(100, &["sql"])),
@@ -167,7 +169,6 @@ pub const STEPS: &[Step] = &[
     step("tidy",                       Background, Nothing,   Always),
     step("clippy",                     Background, Nothing,   Always),
     step("node without features",      Background, Nothing,   Always),
-    step("full simulations",           Background, TestBuild, Always),
 ];
 
 #[cfg(test)]
