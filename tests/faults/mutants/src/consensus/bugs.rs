@@ -408,10 +408,10 @@ pub const BUGS: &[Bug] = &[
         mutant: Mutant {
             name: "read-joins-old-round",
             defect: "a read joins a round that began before it",
-            edits: &[statements(
+            edits: &[expression(
                 "consensus/src/reads.rs",
-                "let (round, seq) = (self.reads.round.saturating_add(1), self.next_seq);",
-                "let (round, seq) = (self.reads.round + u64::from(self.reads.pending.is_empty()), self.next_seq);",
+                "(self.reads.round.saturating_add(1), self.next_seq)",
+                "(self.reads.round + u64::from(self.reads.pending.is_empty()), self.next_seq)",
             )],
         },
     },
