@@ -45,6 +45,9 @@ use bytes::Bytes;
 
 /// Weights above this value do not lengthen the election timeout further.
 const MAX_WEIGHT: u32 = 8;
+/// The weight of a voter that is being removed, which lets the others go first. Their pre-votes do not need it, so on slow disks they
+/// would stand beside it in every term and split the votes.
+const LEAVER_WEIGHT: u32 = 3 * MAX_WEIGHT;
 /// Voters that stand in for a candidate do so in turns, this many per heartbeat interval.
 const TURNS_PER_HEARTBEAT: u64 = 10;
 
@@ -53,7 +56,12 @@ impl Raft {
     pub(crate) fn reset_election_timer(&mut self) {
         let minimum = self.options.election_timeout_min_ms;
         let range = self.options.election_timeout_max_ms.saturating_sub(minimum);
-        let weight_delay = range.saturating_mul(u64::from(self.options.weight.min(MAX_WEIGHT))) / 4;
+        let is_voter = self.configurations.current().is_voter(self.options.id);
+        let weight = match !is_voter && self.can_campaign() {
+            true => LEAVER_WEIGHT,
+            false => self.options.weight.min(MAX_WEIGHT),
+        };
+        let weight_delay = range.saturating_mul(u64::from(weight)) / 4;
         self.election_timeout_ms = minimum
             .saturating_add(self.random.up_to(range))
             .saturating_add(weight_delay);

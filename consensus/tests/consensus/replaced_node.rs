@@ -1,4 +1,4 @@
-//! A data directory returns after its node ID was given to another incarnation.
+//! The elections of a node that is being removed, or whose ID was given to another incarnation.
 
 use ferrolite_consensus::{
     Body, Configuration, Entry, EntryKind, Event, Member, Message, Options, Position, Raft,
@@ -11,6 +11,30 @@ fn voters(voters: &[(u64, u64)]) -> Configuration {
         Member::new(id, Role::Voter, format!("n{id}")).with_incarnation(incarnation)
     });
     Configuration::new(voters.collect()).unwrap()
+}
+
+/// It may have the only complete log, but any remaining voter that can win should try first.
+#[test]
+fn a_voter_that_is_being_removed_campaigns_last() {
+    let (hard, first) = bootstrap(7, &voters(&[(1, 1), (2, 2), (3, 3)]));
+    let removal = Entry {
+        index: 2,
+        term: 1,
+        kind: EntryKind::Config,
+        payload: voters(&[(2, 2), (3, 3)]).encode(),
+    };
+    let start = |id, weight, seed| {
+        let recovered = Recovered::from_entries(hard, &[first.clone(), removal.clone()], 1);
+        let mut options = Options::new(id, id);
+        options.weight = weight;
+        Raft::new(0, options, recovered.unwrap(), seed).unwrap()
+    };
+    for seed in 0..20 {
+        let (mut leaver, voter) = (start(1, 0, seed), start(2, u32::MAX, !seed));
+        assert!(leaver.deadline() > voter.deadline());
+        leaver.step(leaver.deadline(), Event::Tick);
+        assert_eq!(leaver.state(), State::PreCandidate);
+    }
 }
 
 /// The old incarnation must not campaign. It is a voter in the last configuration that it knows to be committed, and
