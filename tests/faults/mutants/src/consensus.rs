@@ -63,19 +63,27 @@ fn first_failure(
     arguments: &Arguments,
 ) -> Result<Option<(String, String)>, String> {
     for (steps, seeds) in ROUNDS {
+        let simulate = |mutant: &str, first: &str, seeds: u64| {
+            let mut command = Command::new(simulator);
+            command
+                .args(["--quiet", "--no-shrink", "--from", first])
+                .args(["--jobs", &arguments.jobs().to_string()])
+                .args(["--steps", &steps.to_string()])
+                .args(["--seeds", &seeds.to_string()])
+                .env(SWITCH, mutant);
+            let output = command.output();
+            output.map_err(|error| format!("{}: {error}", simulator.display()))
+        };
         let seeds = arguments.limit.map_or(*seeds, |limit| limit.min(*seeds));
-        let output = Command::new(simulator)
-            .args(["--quiet", "--no-shrink"])
-            .args(["--jobs", &arguments.jobs().to_string()])
-            .args(["--steps", &steps.to_string()])
-            .args(["--from", &arguments.first.to_string()])
-            .args(["--seeds", &seeds.to_string()])
-            .env(SWITCH, mutant)
-            .output()
-            .map_err(|error| format!("{}: {error}", simulator.display()))?;
+        let output = simulate(mutant, &arguments.first.to_string(), seeds)?;
         let said = String::from_utf8_lossy(&output.stdout);
         if let Some(found) = said.lines().find_map(|line| line.strip_prefix("seed ")) {
             let (seed, rest) = found.split_once(" breaks \"").ok_or("unexpected output")?;
+            if !simulate("", seed, 1)?.status.success() {
+                return Err(format!(
+                    "seed {seed} of {steps} steps also fails without a mutant"
+                ));
+            }
             let invariant = rest.split('"').next().unwrap_or_default();
             return Ok(Some((
                 invariant.to_owned(),
