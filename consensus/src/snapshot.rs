@@ -22,7 +22,8 @@
 //! offset once its pending writes have completed. The leader then retransmits from that offset, but only once per
 //! offset, so that a response duplicated by the network does not duplicate the stream. Without any response, the leader
 //! retransmits after an election timeout, unless the chunks are [still in transit](crate::replication::slow_links). A follower only
-//! ever rewinds to offset 0, after a restart or an unusable chunk, and then receives a new stream.
+//! ever rewinds to offset 0, after a restart or an unusable chunk, and then receives a new stream. A delayed copy of the first
+//! chunk may move it on from there, so the leader also starts over if a retransmission is answered with an earlier offset.
 //!
 //! # Flow control
 //!

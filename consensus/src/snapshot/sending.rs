@@ -348,7 +348,7 @@ impl Raft {
             if !send.ends.is_empty() && send.resumed_at != Some(next) {
                 self.resume_snapshot(from);
             }
-        } else if next == 0 {
+        } else if next == 0 || send.resumed_at == Some(send.offset) {
             let stream = send.restart();
             self.close_stream(stream);
             self.request_chunk(from);

@@ -11,6 +11,7 @@
 //! | `timeout 1`, `next` | advances the time to the node's deadline, or the earliest of all deadlines, and ticks that node |
 //! | `deliver [from=] [to=] [only=WORD]` | delivers and prints pending messages |
 //! | `drop [from=] [to=] [only=WORD]` | drops pending messages |
+//! | `copy`, `replay` | remembers the pending messages; makes them pending again |
 //! | `tick 1` | ticks the node without advancing the time |
 //! | `receiving 2 1`, `transit 1 2` | tells 2 that a part of a message from 1 has arrived; tells 1 that its messages for 2 are in transit |
 //! | `batch 1`, `expedite 1 2` | lets 1 send batches every 4 ms, unless a quorum takes 2 ms; exempts 2 for 10 ms |

@@ -24,6 +24,7 @@ pub struct ScenarioRunner {
     voters: Vec<NodeId>,
     machines: BTreeMap<NodeId, Machine>,
     messages: Vec<Message>,
+    copies: Vec<Message>,
     cut: BTreeSet<(NodeId, NodeId)>,
     now: u64,
     out: String,
@@ -151,6 +152,8 @@ impl ScenarioRunner {
                 let limit = self.raft(id()?)?.purge_limit();
                 writeln!(self.out, "up to {limit}")?;
             }
+            "copy" => self.copies.clone_from(&self.messages),
+            "replay" => self.messages.append(&mut self.copies),
             "drop" => self.messages = self.select(keys).1,
             "settle" => {
                 for _ in 0..200 {
