@@ -72,6 +72,7 @@ pub fn circumstances(mutant: &str) -> &'static [&'static str] {
         "torn-tail-kept" | "torn-tail-unwiped" | "superseded-terms" => {
             &["--with", "crash,torn-crash,partition"]
         }
+        "full-disk-drops-append" => &["--with", "full-disk"],
         "mark-not-begun" => &["--with", "torn-crash,crash"],
         "snapshot-newest-too-low" => &["--with", "restart,crash,suspension"],
         "repair-takes-any" => &["--with", "rot,misdirected-write"],
