@@ -3,13 +3,17 @@
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
+use std::time::Duration;
 
-use ferrolite_wire::Value;
+use ferrolite_consensus::{Member, Role};
+use ferrolite_wire::{ErrorCode, Value};
 
-use super::session;
 use super::slow_disk::Gate;
 use super::write_path::bootstrap;
+use super::{session, sum};
 use crate::node::Node;
+use crate::node::testing::TestCluster;
+use crate::options::Options;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::internal_queries::query;
 
@@ -168,4 +172,32 @@ async fn a_query_waits_for_an_abandoned_commit_of_its_own_session() {
     gate.open();
     assert_eq!(read.await.unwrap(), [[Value::Integer(2)]]);
     node.stop().await;
+}
+
+/// A leader that has not noticed the loss of its majority must not confirm the read of a node that adds no vote.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_and_a_leader_confirm_no_read() {
+    let options = Options {
+        absence: Duration::from_secs(3600),
+        ..Options::default()
+    };
+    let cluster = TestCluster::start_with(4, move |it| it.options(options.clone()));
+    let mut cluster = cluster.await.unwrap();
+    let leader = cluster.leader().await;
+    session(leader, "main", "CREATE TABLE t AS SELECT 1 AS n").await;
+    let leader = leader.id();
+    let mut status = cluster.node(4).handle.status.clone();
+    let standby = |it: &Member| it.role == Role::Standby;
+    let members = status.wait_for(|it| it.members().iter().any(standby));
+    let members = members.await.unwrap().members().to_vec();
+    let standby = members.iter().find(|it| standby(it)).unwrap().id;
+    let linearizable = "PRAGMA ferrolite_staleness = 0";
+    let mut reader = session(cluster.node(standby), "main", linearizable).await;
+    assert_eq!(sum(&mut reader).await, Value::Integer(1));
+
+    for id in (1..=4).filter(|id| ![leader, standby].contains(id)) {
+        cluster.stop(id).await;
+    }
+    let read = query(&mut reader, "SELECT n FROM t", Vec::new()).await;
+    assert_eq!(read.unwrap_err().code, ErrorCode::BUSY_TOO_STALE);
 }
