@@ -117,22 +117,45 @@ if __name__ == "__main__":
 
 
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
-def test_collected_connections_free_their_nodes(tmp_path):
-    def open_files():
-        links = []
-        for name in os.listdir("/proc/self/fd"):
-            # A node that stops may close the descriptor meanwhile.
-            with contextlib.suppress(FileNotFoundError):
-                links.append(os.readlink(f"/proc/self/fd/{name}"))
-        return [link for link in links if link.startswith(str(tmp_path))]
+def open_files(directory):
+    links = []
+    for name in os.listdir("/proc/self/fd"):
+        # A node that stops may close the descriptor meanwhile.
+        with contextlib.suppress(FileNotFoundError):
+            links.append(os.readlink(f"/proc/self/fd/{name}"))
+    return [link for link in links if link.startswith(str(directory))]
 
+
+def test_collected_connections_free_their_nodes(tmp_path):
     for number in range(3):
         with ferrolite.connect(tmp_path / str(number)) as db:
             db.execute("CREATE TABLE t(a)")
-    assert open_files()
+    assert open_files(tmp_path)
     del db
     gc.collect()
-    until(lambda: not open_files())
+    until(lambda: not open_files(tmp_path))
+
+
+def test_a_reopened_node_stops_although_it_was_in_use_when_idle_nodes_were_swept(tmp_path):
+    code = """
+        import time, types
+        from ferrolite import _local
+        now, state = 0.0, _local._state()
+        _local.time = types.SimpleNamespace(monotonic=lambda: now)
+        for _ in range(2):
+            ferrolite.connect(sys.argv[1]).close()
+        db = ferrolite.connect(sys.argv[1])
+        for _ in range(2):
+            state.alarms.put(None)
+            while not state.alarms.empty():
+                time.sleep(0.01)
+        db.close()
+        assert state.directories
+        sweeper, now = state.sweeper, 2.0
+        sweeper.join()
+        print(len(state.directories))
+    """
+    assert run(python(code, tmp_path)) == "0\n"
 
 
 def test_a_node_that_has_written_stops_with_its_last_connection(tmp_path):

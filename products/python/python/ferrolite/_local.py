@@ -57,7 +57,9 @@ class _State:
                 for directory in self.idle():
                     if directory.lingers_until <= time.monotonic():
                         directory.stop_quietly()
-                timeout = _IDLE_SECONDS / 2 if self.idle() else None
+                # A node that lingers becomes idle again without an alarm.
+                lingers = any(it.lingers_until > time.monotonic() for it in self.directories.values())
+                timeout = _IDLE_SECONDS / 2 if lingers or self.idle() else None
                 if not self.directories:
                     self.sweeper = None
                     return
