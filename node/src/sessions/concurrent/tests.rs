@@ -235,6 +235,27 @@ async fn a_reader_keeps_its_schema() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_schema_change_while_the_commit_waits_is_a_conflict() {
+    let mut clients = Clients::start(TABLE).await;
+    let script = "
+        a: BEGIN CONCURRENT; UPDATE t SET n = 11 WHERE id = 1
+        b: BEGIN IMMEDIATE; CREATE INDEX n ON t(n)";
+    clients.play(script).await;
+    let mut waiting = clients.clients.remove(&'a').unwrap();
+    waiting.set_busy_timeout(Duration::from_secs(3600));
+    let (committed, ()) = tokio::join!(query(&mut waiting, "COMMIT", Vec::new()), async {
+        while !clients.get('b').has_waiting_writers() {
+            tokio::task::yield_now().await;
+        }
+        clients.play("b: COMMIT").await;
+    });
+    assert_eq!(committed.unwrap_err().code, ErrorCode::BUSY_SNAPSHOT);
+    clients
+        .play("x: SELECT n FROM t ORDER BY id => 10 20")
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_lone_client_has_no_conflict() {
     let mut clients = Clients::start(&format!(
         "{TABLE}; CREATE TABLE r(a); INSERT INTO r(rowid) VALUES (9223372036854775806)"

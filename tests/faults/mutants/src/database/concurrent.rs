@@ -28,10 +28,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "replay-ignores-schema",
         defect: "a replay accepts a changed schema",
-        edits: &[
-            expression("node/src/sessions/concurrent/transcript.rs", "schema_version != self.schema_version", "false"),
-            text("node/src/sessions/client_session/concurrent.rs", "if self.concurrency.is_outdated(&own.sql)", "if !ON && self.concurrency.is_outdated(&own.sql)"),
-        ],
+        edits: &[expression("node/src/sessions/concurrent/transcript.rs", "schema_version != self.schema_version", "false")],
     },
     Mutant {
         name: "replay-reuses-rowids",
