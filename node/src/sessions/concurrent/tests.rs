@@ -235,24 +235,15 @@ async fn a_reader_keeps_its_schema() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_schema_change_while_the_commit_waits_is_a_conflict() {
+async fn a_lost_snapshot_is_not_renewed_across_a_schema_change() {
     let mut clients = Clients::start(TABLE).await;
     let script = "
-        a: BEGIN CONCURRENT; UPDATE t SET n = 11 WHERE id = 1
-        b: BEGIN IMMEDIATE; CREATE INDEX n ON t(n)";
+        a: BEGIN CONCURRENT; SELECT n FROM t WHERE id = 1 => 10
+        x: CREATE INDEX n ON t(n)";
     clients.play(script).await;
-    let mut waiting = clients.clients.remove(&'a').unwrap();
-    waiting.set_busy_timeout(Duration::from_secs(3600));
-    let (committed, ()) = tokio::join!(query(&mut waiting, "COMMIT", Vec::new()), async {
-        while !clients.get('b').has_waiting_writers() {
-            tokio::task::yield_now().await;
-        }
-        clients.play("b: COMMIT").await;
-    });
-    assert_eq!(committed.unwrap_err().code, ErrorCode::BUSY_SNAPSHOT);
-    clients
-        .play("x: SELECT n FROM t ORDER BY id => 10 20")
-        .await;
+    let database = Arc::clone(&clients.get('x').session().unwrap().database);
+    assert!(database.sql.suspend_snapshots().release_all());
+    clients.play("a: SELECT 1 => conflict").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
