@@ -117,23 +117,22 @@ if __name__ == "__main__":
 
 
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
-def open_files(directory):
-    links = []
-    for name in os.listdir("/proc/self/fd"):
-        # A node that stops may close the descriptor meanwhile.
-        with contextlib.suppress(FileNotFoundError):
-            links.append(os.readlink(f"/proc/self/fd/{name}"))
-    return [link for link in links if link.startswith(str(directory))]
-
-
 def test_collected_connections_free_their_nodes(tmp_path):
+    def open_files():
+        links = []
+        for name in os.listdir("/proc/self/fd"):
+            # A node that stops may close the descriptor meanwhile.
+            with contextlib.suppress(FileNotFoundError):
+                links.append(os.readlink(f"/proc/self/fd/{name}"))
+        return [link for link in links if link.startswith(str(tmp_path))]
+
     for number in range(3):
         with ferrolite.connect(tmp_path / str(number)) as db:
             db.execute("CREATE TABLE t(a)")
-    assert open_files(tmp_path)
+    assert open_files()
     del db
     gc.collect()
-    until(lambda: not open_files(tmp_path))
+    until(lambda: not open_files())
 
 
 def test_a_reopened_node_stops_although_it_was_in_use_when_idle_nodes_were_swept(tmp_path):
