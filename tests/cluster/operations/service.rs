@@ -1,4 +1,4 @@
-//! What systemd sees of a node.
+//! What systemd and other launchers see of a node.
 
 use std::os::unix::net::UnixDatagram;
 
@@ -55,4 +55,18 @@ async fn a_refusal_is_not_restarted() {
             .any(|it| it == status.to_string());
         assert_eq!(is_final, status != 1);
     }
+}
+
+/// Bundles that bring their own C library start a program as an argument of the dynamic loader.
+#[cfg(all(target_os = "linux", not(target_feature = "crt-static")))]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_starts_through_the_loader() {
+    let mappings = std::fs::read_to_string("/proc/self/maps").unwrap();
+    let mut words = mappings.split_whitespace();
+    let loader = words.find(|it| it.contains("/ld-") || it.contains("/ld64."));
+    let mut cluster = Cluster::start(0).await;
+    let mut node = cluster.add(1);
+    node.program.runner.push(loader.unwrap().into());
+    node.start(&["--bootstrap"]).await;
+    assert!(node.terminate().await.success());
 }

@@ -5,9 +5,9 @@
 //! keeps 40 MiB of the stacks of finished threads, which count against `ulimit -d`. The settings are read at process
 //! start, so `serve` re-executes itself once with them.
 
-use std::env;
-use std::ffi::{CString, OsString};
+use std::ffi::{CStr, CString, OsString};
 use std::os::unix::ffi::OsStringExt;
+use std::{env, fs};
 
 const VARIABLE: &str = "GLIBC_TUNABLES";
 /// A node with more memory only limits its arenas, to one for each processor.
@@ -66,7 +66,11 @@ fn restart_with(setting: &str) -> Option<()> {
         name
     };
     let program = c_string(env::current_exe().ok()?.into())?;
-    let arguments: Vec<_> = env::args_os().map(c_string).collect::<Option<_>>()?;
+    // After `ld.so ferrolite serve`, the executable is the loader, and `env::args_os` lacks the loader's arguments.
+    let command_line = fs::read("/proc/self/cmdline").ok()?;
+    let words = command_line.split_inclusive(|&byte| byte == 0);
+    let arguments = words.map(|it| CStr::from_bytes_with_nul(it).ok());
+    let arguments: Vec<_> = arguments.collect::<Option<_>>()?;
     let variables = env::vars_os().map(assignment).chain([setting.into()]);
     let variables: Vec<_> = variables.map(c_string).collect::<Option<_>>()?;
     // Unlike the standard library's `exec`, this does not hand the file to a shell if the kernel cannot run it, as under an emulator.
