@@ -116,8 +116,9 @@ fn of_main(connection: &Arc<Connection>, requested: &Arguments) -> Result<Vec<Qu
         let texts = keys.iter().map(|(key, _)| orphans_of(&schema, &child, key));
         let texts: Vec<String> = texts.collect::<Result<_>>()?;
         for ((key, number), sql) in keys.into_iter().zip(texts) {
+            let is_intact = lacks_orphans(connection, &schema, &child, key);
             budget::check_cancelled()?;
-            if lacks_orphans(connection, &schema, &child, key) {
+            if is_intact {
                 continue;
             }
             let references = References::of("main", &child.name, connection)?;

@@ -157,14 +157,15 @@ pub fn check_interrupt() -> Result<(), LimboError> {
     })
 }
 
-/// Fails if the current statement was interrupted or has exceeded its time. Unlike [`check_interrupt`], it checks on every call.
+/// Fails if the current statement was interrupted or has exceeded its time, or was stopped before. Unlike [`check_interrupt`], it
+/// checks on every call. Call it after work whose errors are ignored, because all other checks report a stop only once.
 pub fn check_cancelled() -> Result<(), LimboError> {
-    enforce(|state| {
-        if state.run.kind == Stoppable::Never {
-            return Ok(());
-        }
+    let check = |state: &mut State| {
         state.check_callback()?;
         state.check_time(Instant::now()).map(drop)
+    };
+    stop_if(|state| {
+        state.run.kind != Stoppable::Never && (state.run.stop.is_some() || state.enforce(check))
     })
 }
 

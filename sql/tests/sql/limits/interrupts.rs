@@ -1,7 +1,7 @@
 //! Every statement that reads or writes much polls for an interrupt, even inside one instruction.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use ferrolite_sql::{Error, Session};
 
@@ -107,4 +107,25 @@ fn the_check_of_deferred_keys_at_commit_is_interrupted() {
         run(&mut session, "SELECT count(*) FROM child").unwrap(),
         "5001"
     );
+}
+
+/// The check reads the pages first, and falls back to a query. A stop at any point must prevent that query.
+#[test]
+fn the_foreign_key_check_stops_wherever_it_is_interrupted() {
+    let (_directory, mut session, _) = session_with(
+        "CREATE TABLE parent(id INTEGER PRIMARY KEY)
+        CREATE TABLE child(parent REFERENCES parent)
+        INSERT INTO parent SELECT value FROM generate_series(1, 5000)
+        INSERT INTO child SELECT id FROM parent",
+    );
+    let polls = Arc::new(AtomicU64::new(u64::MAX));
+    let left = Arc::clone(&polls);
+    session.interrupt_when(move || left.fetch_sub(1, Ordering::Relaxed) == 0);
+    for nth in 0..4 {
+        polls.store(nth, Ordering::Relaxed);
+        let result = run(&mut session, "PRAGMA foreign_key_check");
+        assert_eq!(result, Err(Error::Interrupted), "poll {nth}");
+        let instructions = session.last_instructions();
+        assert!(instructions < 25_000, "poll {nth}: {instructions}");
+    }
 }
