@@ -14,7 +14,7 @@ const VARIABLE: &str = "GLIBC_TUNABLES";
 const SMALL_NODE_BYTES: u64 = 4 << 30;
 /// Above the buffers for log entries, which are allocated all the time.
 const THRESHOLD_BYTES: u64 = 4 << 20;
-/// Up to this size, large values must not fragment the heap. Below it, any thread must be able to reuse what another has freed.
+/// Up to this size, large values must not fragment the heap, and any thread must be able to reuse what another has freed.
 const TINY_NODE_BYTES: u64 = 256 << 20;
 const TINY_MMAP_BYTES: u64 = 256 << 10;
 
@@ -49,8 +49,7 @@ fn tunables(memory_bytes: u64) -> String {
         return format!("{VARIABLE}=glibc.malloc.arena_max={arenas}");
     }
     let (arenas, mmap_bytes) = match memory_bytes {
-        ..TINY_NODE_BYTES => (1, TINY_MMAP_BYTES),
-        TINY_NODE_BYTES => (2, TINY_MMAP_BYTES),
+        ..=TINY_NODE_BYTES => (1, TINY_MMAP_BYTES),
         _ => ((memory_bytes >> 29).max(2), THRESHOLD_BYTES),
     };
     format!(
