@@ -112,6 +112,8 @@ pub fn wire_request(data: &[u8]) {
             assert!(!request.name().is_empty());
             survives(&request, |r, wire| r.encode(wire), decode_request);
         }
+        // A parameter with a NUL is refused, because it would be cut there.
+        Err(WireError::NulInText) => {}
         Err(error) => assert!(!error.is_encoding(), "{error}"),
     }
 }
