@@ -140,6 +140,8 @@ impl Aggregate for Container {
     }
 
     fn finalize(&mut self) -> IOResultOr<Value> {
+        // The next instructions may copy the result before the statement is measured again.
+        admit_value(self.0.len())?;
         let mut text = std::mem::take(&mut self.0);
         text.push(if text.starts_with('{') { '}' } else { ']' });
         Ok(IOResult::Done(Value::Text(Text::json(text))))

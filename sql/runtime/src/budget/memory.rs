@@ -51,7 +51,8 @@ impl Meter {
 
     /// Ends the run, and returns the charge for what it may hold. Its last instructions have not been measured.
     pub(super) fn finish(self) -> Option<Charge> {
-        let held_bytes = self.held_bytes().max(self.expected_bytes);
+        let announced_bytes = self.estimate.as_ref().map_or(0, |it| it.announced_bytes);
+        let held_bytes = (self.held_bytes() + announced_bytes).max(self.expected_bytes);
         let held_bytes = usize::try_from(held_bytes).unwrap_or(usize::MAX);
         let mut charge = self.charge?;
         charge.settle(held_bytes);
