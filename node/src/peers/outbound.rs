@@ -132,6 +132,7 @@ impl Outbound {
         let mut logged = String::new();
         let mut next = std::pin::pin!(sleep(Duration::ZERO));
         let (mut begun_at, mut is_due) = (Instant::now(), true);
+        let was_member = self.is_member();
         loop {
             // The application's dial function runs at most once at a time per member.
             if is_due && (attempts.is_empty() || !self.calls.is_calling(&self.address)) {
@@ -147,6 +148,10 @@ impl Outbound {
                 Some(Ok(result)) = attempts.join_next() => match result {
                     Ok(connection) => {
                         self.calls.set_reachable(self.to, true);
+                        // A node that starts after its removal would conclude from earlier messages that it is still a member.
+                        if was_member && !self.is_member() {
+                            self.outgoing.disconnected();
+                        }
                         return Some(connection);
                     }
                     Err(Failed { reason: error, hung_up }) => {
@@ -199,13 +204,18 @@ impl Outbound {
         }
     }
 
+    /// A node that knows no configuration yet takes any peer for a member.
+    fn is_member(&self) -> bool {
+        let status = self.handle.status.borrow();
+        let members = status.configuration.as_ref();
+        members.is_none_or(|members| members.member(self.to).is_some())
+    }
+
     /// Drops the waiting messages, and reports their loss. Returns whether to try again, which is only done for members.
     fn report_failure(&self) -> bool {
         self.outgoing.disconnected();
         self.handle.send(Event::Unreachable(self.to));
-        let status = self.handle.status.borrow();
-        let members = status.configuration.as_ref();
-        let is_member = members.is_none_or(|members| members.member(self.to).is_some());
+        let is_member = self.is_member();
         if !is_member {
             log::info!(peer = self.to; "this peer is not a member; reconnecting only when there is a message for it");
         }

@@ -147,3 +147,24 @@ async fn a_node_that_is_missing_from_the_list_only_joins() {
         assert_eq!(until(node, is_complete).await.members[0].address, NAMES[1]);
     }
 }
+
+/// The leader's messages from before the removal must not make the node believe that it was removed while it ran.
+#[tokio::test]
+async fn a_node_that_starts_just_after_its_removal_joins_again() {
+    let site = Site::new();
+    let mut nodes = site.start_all().await;
+    let leader = take_leader(&mut nodes).await;
+    let removed = nodes.remove(0);
+    let (id, client) = (removed.id(), leader.client("app"));
+    site.stop(removed).await;
+    // Its listener is open from here on, so the leader's attempt to connect waits, and the messages with it.
+    let restarted = site.builder(id as usize - 1).peers(NAMES);
+    client.execute("CREATE TABLE t(a)", ()).await.unwrap();
+    client.remove(id).await.unwrap();
+    until(&leader, |state| state.members.len() == 2).await;
+    let restarted = restarted.launch().unwrap();
+    tokio::select! {
+        outcome = restarted.removed() => panic!("the node has given up: {outcome:?}"),
+        _ = until(&leader, is_complete) => {}
+    }
+}
