@@ -26,7 +26,7 @@ pub(crate) async fn create(
     name: &str,
     busy_timeout: Duration,
 ) -> Result<(), Failure> {
-    check_name(name)?;
+    check_new_name(name)?;
     wait_until_serving(handle, busy_timeout).await?;
     let open = || async move {
         let (handle, name) = (handle.clone(), name.to_owned());
@@ -70,7 +70,7 @@ pub(crate) async fn copy(
         replaces,
         user,
     } = copying;
-    check_name(to)?;
+    check_new_name(to)?;
     if is_internal(from) {
         return Err(Failure::misuse(format!(
             "{from} is a system database and cannot be copied"
@@ -105,13 +105,13 @@ impl PageSink for Import {
     }
 }
 
-fn check_name(name: &str) -> Result<(), Failure> {
-    let reason = match ferrolite_pager::file_name(name) {
-        Err(error) => return Err(Failure::misuse(error.to_string())),
-        Ok(_) if is_internal(name) => "that name is reserved for a system database",
+fn check_new_name(name: &str) -> Result<(), Failure> {
+    super::check_name(name)?;
+    let reason = match name {
+        _ if is_internal(name) => "that name is reserved for a system database",
         // Clients append their parameters to a name after a question mark.
-        Ok(_) if name.contains(['*', '?']) => "a name is not a pattern, and cannot contain * or ?",
-        Ok(_) => return Ok(()),
+        _ if name.contains(['*', '?']) => "a name is not a pattern, and cannot contain * or ?",
+        _ => return Ok(()),
     };
     Err(Failure::misuse(format!(
         "cannot create the database {name:?}: {reason}"

@@ -6,3 +6,11 @@
 pub(crate) mod creation;
 pub(crate) mod limits;
 pub(crate) mod summary;
+
+use crate::sessions::failure::Failure;
+
+/// Rejects a name that no database can have as an error of the client. Opening it would report an I/O error, which invites retries.
+pub(crate) fn check_name(name: &str) -> Result<(), Failure> {
+    let checked = ferrolite_pager::file_name(name).map(drop);
+    checked.map_err(|error| Failure::misuse(error.to_string()))
+}

@@ -116,6 +116,8 @@ impl Connection {
             _ if matches!(request, Request::Open { .. }) => None,
             Need::Named(name, level) => {
                 let name = Box::pin(self.resolve_name(request, name)).await?;
+                // The connection keeps the name without a charge, so it must be short.
+                crate::catalog::check_name(name)?;
                 Some((name.to_owned(), level))
             }
             Need::Cluster => Some((schema::DATABASE.to_owned(), Level::Admin)),

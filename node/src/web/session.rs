@@ -54,10 +54,8 @@ pub(super) fn http_failure(failure: failure::Failure) -> Failure {
     )
 }
 
-/// Rejects an invalid database name as an error of the client. Opening it would report an I/O error, which invites retries.
 pub(super) fn check_name(name: &str) -> Result<(), Failure> {
-    let checked = ferrolite_pager::naming::file_name(name).map(drop);
-    checked.map_err(|error| Failure::new(ErrorCode::MISUSE, error.to_string()))
+    crate::catalog::check_name(name).map_err(http_failure)
 }
 
 pub(super) fn staleness(reads: ReadConsistency) -> Option<Staleness> {

@@ -330,3 +330,32 @@ async fn subscribers_share_a_change_and_stalled_ones_hold_nobody_back() {
     assert!(rest.len() < ROW_BYTES && rest.ends_with(&[0; 4096]));
     node.stop().await;
 }
+
+/// A connection keeps some names after the request and its charge have ended.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_that_no_database_can_have_is_refused() {
+    let (_directory, _node, mut wire) = small_node().await;
+    let name = || "x".repeat(MIB);
+    let watch = Request::Watch {
+        name: name(),
+        sql: "SELECT 1".to_owned(),
+    };
+    let import = Request::Import {
+        name: name(),
+        page_size: 4096,
+        pages: 1,
+        replace: false,
+    };
+    let token = Request::FencingToken {
+        name: name(),
+        least: 0,
+    };
+    for request in [watch, import, token, Request::Export { name: name() }] {
+        let Response::Failure { code, message } = wire.call(&request) else {
+            panic!("the name was accepted");
+        };
+        assert_eq!(code, ErrorCode::MISUSE, "{message:.200}");
+        assert!(message.contains("not a valid database name") && message.len() < 200);
+    }
+    wire.run("INSERT INTO t VALUES (1)");
+}
