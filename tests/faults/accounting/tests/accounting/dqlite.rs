@@ -123,6 +123,8 @@ fn send(connection: &mut Connection, kind: u8, schema: u8, body: &[u8]) -> Optio
         }
         .encode(),
         body,
+        // Some types have no response.
+        &encoded(&Request::Leader),
     ]
     .concat();
     if kind == TRANSFER {

@@ -13,7 +13,7 @@ fn connect(address: &str) -> TcpStream {
     stream
 }
 
-/// Sends a request and returns the response. `line` has the method and the path.
+/// Sends a request and returns the response, or a stream up to its first event. `line` has the method and the path.
 fn request(address: &str, line: &str, media_type: &str, body: &str) -> String {
     let mut stream = connect(address);
     let head = format!(
@@ -22,8 +22,12 @@ fn request(address: &str, line: &str, media_type: &str, body: &str) -> String {
     );
     // A node may refuse a request before it has read the body.
     drop(stream.write_all(&[head.as_bytes(), body.as_bytes()].concat()));
-    let mut response = Vec::new();
-    drop(stream.read_to_end(&mut response));
+    let (mut stream, mut response) = (BufReader::new(stream), Vec::new());
+    while let Ok(length @ 1..) = stream.read_until(b'\n', &mut response) {
+        if response[response.len() - length..].starts_with(b"data:") {
+            break;
+        }
+    }
     String::from_utf8_lossy(&response).into_owned()
 }
 
