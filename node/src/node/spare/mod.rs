@@ -78,7 +78,8 @@ impl Spare {
             } else {
                 following = None;
             }
-            self.save().await;
+            // The node may be promoted while it writes, and must not start as a spare after a crash.
+            while self.save().await {}
             let is_spare = self.handle.role() == Some(Role::Spare);
             interval = match !is_spare && status.configuration.is_some() && status.leader.is_none()
             {
@@ -254,8 +255,8 @@ impl Spare {
         matches!(copied.await, Ok(Some(())))
     }
 
-    /// Brings the file up to date. After a failure, the next call tries again.
-    async fn save(&mut self) {
+    /// Brings the file up to date, and returns whether that has changed it. After a failure, the next call tries again.
+    async fn save(&mut self) -> bool {
         let status = self.handle.status();
         let members = status.configuration.filter(|_| status.is_spare);
         let record = members.map(|members| Record {
@@ -263,14 +264,18 @@ impl Spare {
             members,
         });
         if record == self.record {
-            return;
+            return false;
         }
         let store = Arc::clone(&self.handle.store);
         let write = move || Record::write(record.as_ref(), store.directory()).map(|()| record);
         match tokio::task::spawn_blocking(write).await {
-            Ok(Ok(record)) => self.record = record,
+            Ok(Ok(record)) => {
+                self.record = record;
+                return true;
+            }
             Ok(Err(error)) => log::debug!(error:%; "cannot record this node's role"),
             Err(_) => {}
         }
+        false
     }
 }
