@@ -215,6 +215,12 @@ async fn forgotten_backup(site: &mut Deployment) {
         site.cluster.node(id).start(&["--backup", &bucket]).await;
     }
     site.lead().await;
+    eventually("the backup is a setting of the cluster", async || {
+        let listed = site.try_run("ferrolite settings --format json").await.1;
+        let rows: Vec<serde_json::Value> = serde_json::from_str(&listed).ok()?;
+        (rows.into_iter()).find(|it| it["name"] == "backup" && it["source"] == "cluster")
+    })
+    .await;
     site.stop(site.victim).await;
     let message = site.refusal(&[]).await;
     assert_says(&message, "Start it with the same --backup");
