@@ -22,6 +22,7 @@ const NEW_MEMBER: u64 = 4;
 const DATABASES: [&str; 3] = ["app", "idle", "late"];
 /// How long two nodes get for an election that may rightly never happen. No check depends on their meeting it.
 const ELECTIONS: Duration = Duration::from_secs(3);
+const OTHER_BACKUP: &str = "--change-setting=backup";
 /// A refusal must contain one of these.
 const REMEDIES: [&str; 2] = ["cluster remove", "replace th"];
 
@@ -178,6 +179,11 @@ impl Fixture {
     }
 
     async fn run(&mut self, name: &str, damaged: &Image) -> Result<String> {
+        let is_foreign = name == format!("{EVERYTHING} of another cluster");
+        // That directory names another backup, which would stop the node before it meets its peers.
+        let arguments = &mut (*self.site.cluster).node(VICTIM)?.arguments;
+        arguments.retain(|it| it != OTHER_BACKUP);
+        arguments.extend(is_foreign.then(|| OTHER_BACKUP.to_owned()));
         if self.scene == Scene::Running {
             self.step = "running";
             self.site.cluster.revive().await?;
@@ -221,7 +227,7 @@ impl Fixture {
 
         self.step = "making the node lead";
         // With that directory, the victim is a sound member of another cluster. It waits for that one until the operator stops it.
-        let is_stranger = name == format!("{EVERYTHING} of another cluster") && starts;
+        let is_stranger = is_foreign && starts;
         let recovers = match is_stranger {
             true => timeout(ELECTIONS, self.leads())
                 .await
@@ -455,6 +461,7 @@ async fn a_node_with_wrong_database_files_damages_nothing() {
         "databases/idle.sqlite deleted",
         "databases/idle.* rolled back far",
         "databases/app.* of another cluster",
+        "everything emptied",
     ];
     run_matrix(Scene::Stopped, false, &cases).await;
 }

@@ -149,11 +149,12 @@ impl Remains {
         self.configurations.values().next_back()
     }
 
-    /// Whether the cluster has only one voter. An only member forgets its peers, so one that remembers any may have lost
+    /// Whether the files show that the cluster has only one voter. An only member forgets its peers, so one that remembers any may have lost
     /// the entries that added them.
     pub(in crate::storage) fn has_one_voter(&self) -> bool {
         match self.members() {
             Some(it) if it.members().len() > 1 => it.voter_ids().len() == 1,
+            None if self.evidence == Evidence::default() => false,
             _ => !self.evidence.has_peers(),
         }
     }
