@@ -158,7 +158,7 @@ async fn a_node_that_starts_just_after_its_removal_joins_again() {
     let (id, client) = (removed.id(), leader.client("app"));
     site.stop(removed).await;
     // Its listener is open from here on, so the leader's attempt to connect waits, and the messages with it.
-    let restarted = site.builder(id as usize - 1).peers(NAMES);
+    let restarted = site.builder(usize::try_from(id).unwrap() - 1).peers(NAMES);
     client.execute("CREATE TABLE t(a)", ()).await.unwrap();
     client.remove(id).await.unwrap();
     until(&leader, |state| state.members.len() == 2).await;
