@@ -132,7 +132,8 @@ impl Outbound {
         let mut logged = String::new();
         let mut next = std::pin::pin!(sleep(Duration::ZERO));
         let (mut begun_at, mut is_due) = (Instant::now(), true);
-        let was_member = self.is_member();
+        // Messages also collect during the pause before a reconnection, and the peer may have been removed in it.
+        let was_member = was_connected || self.is_member();
         loop {
             // The application's dial function runs at most once at a time per member.
             if is_due && (attempts.is_empty() || !self.calls.is_calling(&self.address)) {
