@@ -109,3 +109,11 @@ CREATE TABLE computed(a AS (7), k REFERENCES p, b); INSERT INTO computed VALUES 
 CREATE TABLE added(a); INSERT INTO added VALUES (1); ALTER TABLE added ADD k REFERENCES p DEFAULT 2; PRAGMA foreign_key_check(added);
 CREATE TABLE keyed(k REFERENCES p, b PRIMARY KEY) WITHOUT ROWID; INSERT INTO keyed VALUES (2, 1); PRAGMA foreign_key_check(keyed);
 CREATE TABLE elsewhere(k REFERENCES p(other)); INSERT INTO elsewhere VALUES (1); PRAGMA foreign_key_check(elsewhere);
+-- @ a parent key that includes an INTEGER PRIMARY KEY with a collation
+CREATE TABLE c(a TEXT, b, FOREIGN KEY (a, b) REFERENCES p(id, k) ON DELETE CASCADE ON UPDATE CASCADE); CREATE TABLE p(id INTEGER COLLATE NOCASE PRIMARY KEY, k TEXT COLLATE NOCASE, UNIQUE (id, k));
+INSERT INTO p VALUES (NULL, 'a'), (10, 'b'), (2, 'c'); INSERT INTO c VALUES (1, 'A'), (10, 'b'), (2, 'c'); INSERT INTO c VALUES (1, 'b');
+UPDATE p SET id = 3 WHERE id = 2; DELETE FROM p WHERE id = 1; SELECT * FROM c; PRAGMA foreign_key_check; PRAGMA integrity_check; DROP TABLE p; SELECT count(*) FROM c;
+-- @ such a key in another order, with an index that is created later
+CREATE TABLE p(id INTEGER PRIMARY KEY COLLATE RTRIM, k); INSERT INTO p VALUES (1, 'a'), (2, 'b'); CREATE TABLE c(a, b, FOREIGN KEY (a, b) REFERENCES p(id, k));
+CREATE UNIQUE INDEX i ON p(k, id); INSERT INTO c VALUES (1, 'a'); INSERT INTO c VALUES (2, 'a'); DELETE FROM p WHERE id = 2; DELETE FROM p; SELECT * FROM p; SELECT coll FROM pragma_index_xinfo('i');
+ALTER TABLE p ADD z; ALTER TABLE p RENAME k TO l; ALTER TABLE p DROP z; SELECT coll FROM pragma_index_xinfo('i'); INSERT INTO c VALUES (1, 'a'); INSERT INTO c VALUES (1, 'b');

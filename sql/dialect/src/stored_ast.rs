@@ -54,9 +54,16 @@ pub fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
         Stmt::CreateTable { tbl_name, body, .. } => {
             let mut table = BTreeTable::from_create_table_ast(tbl_name, body, root_page, false)?;
             ferrolite_sql_schema::duplicate_keys::merge_clauses(&mut table, body);
-            if table.get_rowid_alias_column().is_none() {
+            match table.get_rowid_alias_column() {
                 // The engine would apply the clause of any primary key to the rowid too.
-                table.rowid_alias_conflict_clause = None;
+                None => table.rowid_alias_conflict_clause = None,
+                // Integers need no collation, and with one the engine finds no index for a parent key that includes them.
+                Some((position, rowid)) if rowid.has_explicit_collation() => {
+                    if let Some(rowid) = table.columns_mut().get_mut(position) {
+                        rowid.set_collation(None);
+                    }
+                }
+                Some(_) => {}
             }
             Ok(table)
         }

@@ -13,7 +13,8 @@ use ferrolite_sql_schema::without_rowid::{is_automatic, is_primary_key, primary_
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
-use limbo_core::{Connection, Value};
+use limbo_core::vdbe::CollationSeq;
+use limbo_core::{Connection, Dialect, SqliteDialect, Value};
 use turso_parser::ast::SortOrder;
 
 use super::names::{schema_of, show_indexed};
@@ -47,9 +48,13 @@ pub(super) fn adjust(
     };
     show_indexed(rows, &table);
     // The text of the index, if it has one, and that of the table.
-    let texts = [name, &table.name].map(|it| stored.get(it).map_or("", |it| &it.sql));
+    let texts @ [_, table_text] =
+        [name, &table.name].map(|it| stored.get(it).map_or("", |it| &it.sql));
+    if let Some(index) = index.as_deref().filter(|_| is_extended) {
+        show_rowid_collation(rows, index, table_text);
+    }
     if !has_rowid(&table) {
-        let stored = stored_columns::positions(texts.last().copied().unwrap_or_default());
+        let stored = stored_columns::positions(table_text);
         *rows = without_rowid(
             std::mem::take(rows),
             &table,
@@ -62,6 +67,17 @@ pub(super) fn adjust(
         spell(collation, &texts);
     }
     Ok(())
+}
+
+/// Shows the declared collation of an INTEGER PRIMARY KEY, which [the engine's table](crate::stored_ast::rewritten_table) lacks.
+fn show_rowid_collation(rows: &mut [Vec<Value>], index: &Index, table_text: &str) -> Option<()> {
+    let declared = SqliteDialect.parse_table_sql(table_text, 0).ok()?;
+    let (position, rowid) = declared.get_rowid_alias_column()?;
+    let inherits =
+        |it: &IndexColumn| it.pos_in_table == position && it.collation == CollationSeq::Binary;
+    let row = rows.get_mut(index.columns.iter().position(inherits)?)?;
+    *row.get_mut(COLLATION)? = Value::from_text(rowid.collation_opt()?.name().to_ascii_uppercase());
+    Some(())
 }
 
 /// Returns the index of this name with its table, or else the WITHOUT ROWID table of this name.
