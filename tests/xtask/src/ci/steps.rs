@@ -108,6 +108,7 @@ pub const STEPS: &[Step] = &[
     step("workflows",                  Computing,  Nothing,   Changed(10, &[".github"])),
     step("more simulations",           Computing,  TestBuild, Slow),
     step("plan independence",          Computing,  TestBuild, Slow),
+    step("more plan independence",     Computing,  TestBuild, Slow),
     step("more respelled SQL",         Computing,  TestBuild, Slow),
     step("more random writes",         Computing,  TestBuild, Slow),
     step("features",                   Computing,  Nothing,   Slow),
