@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_bytecode::CollationSeq;
 use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::Result;
 use ferrolite_sql_runtime::context::temporary::database_of;
@@ -13,7 +14,6 @@ use ferrolite_sql_schema::without_rowid::{is_automatic, is_primary_key, primary_
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
-use limbo_core::vdbe::CollationSeq;
 use limbo_core::{Connection, Dialect, SqliteDialect, Value};
 use turso_parser::ast::SortOrder;
 
