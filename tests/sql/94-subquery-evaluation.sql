@@ -58,3 +58,10 @@ CREATE TABLE t(i INT, s TEXT, b); INSERT INTO t VALUES (1, '1', '1');
 SELECT (b, 1) = (SELECT i, s FROM t ORDER BY random()), (SELECT i, 1 FROM t ORDER BY random()) IS ('1', 1) FROM t;
 SELECT (1, 1) = (SELECT b, 1 FROM t ORDER BY random()), (SELECT b, 1 FROM t) = (SELECT i, 1 FROM t ORDER BY random());
 SELECT (SELECT i, s FROM t ORDER BY random()) = (SELECT i, s FROM t ORDER BY random());
+-- @ a correlated IN guards a search key in a trigger
+CREATE TABLE t(id INTEGER PRIMARY KEY, a INT, ok INT, j TEXT); CREATE INDEX t_ok ON t(ok); CREATE TABLE s(id INTEGER PRIMARY KEY); CREATE TABLE r(x);
+INSERT INTO t VALUES (1, 1, 1, '[2]'), (2, 3, 1, '[1]'), (3, 3, 1, '[1]'), (4, 1, 1, 'plain'); INSERT INTO s VALUES (1), (2), (3);
+CREATE TRIGGER fill AFTER DELETE ON s BEGIN
+  INSERT INTO r SELECT y.id FROM t x JOIN t y ON y.id = x.j ->> 0 AND x.ok = 1 WHERE x.id < 9 AND x.a IN (SELECT s.id FROM s WHERE s.id = x.id);
+END;
+DELETE FROM s WHERE id = 2; SELECT x FROM r ORDER BY x;

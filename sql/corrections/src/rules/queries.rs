@@ -245,11 +245,11 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
             safe_plan::rewrite(it.stmt, it.scope, is_shared)
         },
     },
-    // After the optimizer, which moves conditions into joins.
+    // After the optimizer, which moves conditions into joins and adds EXISTS, and after `guard_terms`, which copies them into keys.
     Rule {
         name: "deferred_exists",
         kind: Workaround,
-        applies: |it| it.own.exists,
+        applies: |it| it.own.exists || it.features.subqueries,
         apply: |it| deferred_exists::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which brings the conditions of views and subqueries together.

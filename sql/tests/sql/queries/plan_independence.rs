@@ -243,7 +243,9 @@ fn a_result_does_not_depend_on_its_plan() {
             (first.parse().unwrap()..end.parse().unwrap()).collect()
         }
         // The last ones have rare plans that were wrong or refused.
-        Err(_) => (0..repetitions(2, 6)).chain([1136, 1148, 2056]).collect(),
+        Err(_) => (0..repetitions(2, 6))
+            .chain([1136, 1148, 1533, 2056])
+            .collect(),
     };
     let (mut queries, mut with_rows, mut different, mut failed) = (0, 0, 0, 0);
     for seed in seeds {
