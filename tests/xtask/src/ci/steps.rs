@@ -146,6 +146,7 @@ pub const STEPS: &[Step] = &[
     step("alert rules and dashboard",  Alone,      TestBuild, Changed(30, &["products/monitoring", "node/src/metrics", "lib/http/src/metrics"])),
     step("Compose and Kubernetes",     Alone,      TestBuild, Changed(60, &["products/packages/container", "products/packages/kubernetes", "products/packages/test/manifests"])),
     step("long history",               Alone,      TestBuild, Slow),
+    step("more long history",          Alone,      TestBuild, Slow),
     step("file systems",               Alone,      TestBuild, Slow),
     step("exactly once",               Alone,      TestBuild, Slow),
     step("file accidents",             Alone,      TestBuild, Slow),
