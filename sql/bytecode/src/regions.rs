@@ -121,9 +121,11 @@ pub fn has_stale_read(program: &PreparedProgram) -> bool {
     correlated.any(|(region, Region { code, .. })| {
         let inputs = flow.inputs(region);
         let is_misplaced = has_hash_join && flow.runs_outside_loop(region, &inputs);
+        let rows = inputs.iter().filter(|it| flow.reads_row(region, **it));
+        let rows = rows.copied().collect();
         let reads = flow.reads(region, flow.result(region));
         reads.into_iter().any(|read| {
-            let paths = flow.paths_to(read, region, &inputs, &BTreeSet::new());
+            let paths = flow.paths_to(read, region, &rows, &BTreeSet::new());
             // What a block computes only once, such as a hash table, outlasts the outer rows.
             let outlasts = |block: &Range<usize>| {
                 block.contains(&read.address) && !block.contains(&code.start)

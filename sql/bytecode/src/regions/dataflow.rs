@@ -173,6 +173,13 @@ impl<'a> Dataflow<'a> {
             .collect()
     }
 
+    /// Whether a region depends on the current value or row of an input. The duplicate of a cursor has a position of its own.
+    pub(super) fn reads_row(&self, region: usize, input: usize) -> bool {
+        self.users(input).any(|it| {
+            self.has(region, it) && !matches!(at(self.program, it), Some(Insn::OpenDup { .. }))
+        })
+    }
+
     /// Whether a region moves a cursor that enclosing code has opened for a loop of its own.
     pub(super) fn shares_cursor(&self, region: usize) -> bool {
         let start = self.members(region).first().copied().unwrap_or(0);
