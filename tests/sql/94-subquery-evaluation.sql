@@ -65,3 +65,13 @@ CREATE TRIGGER fill AFTER DELETE ON s BEGIN
   INSERT INTO r SELECT y.id FROM t x JOIN t y ON y.id = x.j ->> 0 AND x.ok = 1 WHERE x.id < 9 AND x.a IN (SELECT s.id FROM s WHERE s.id = x.id);
 END;
 DELETE FROM s WHERE id = 2; SELECT x FROM r ORDER BY x;
+-- @ a correlated subquery and the query around it read the same common table expression
+CREATE TABLE t(a, b); INSERT INTO t VALUES (1, 1), (0, 1), (3, 2), (4, 2);
+SELECT b FROM t GROUP BY b HAVING max((WITH w AS (SELECT 5 UNION SELECT 6) SELECT (SELECT a FROM w) FROM w)) IN (SELECT 4);
+SELECT a FROM (SELECT a FROM t) WHERE (WITH w(x) AS (SELECT 1 UNION SELECT 3) SELECT x FROM w WHERE x IN (SELECT x FROM w WHERE x = a)) ORDER BY a;
+UPDATE t SET (a, b) = (WITH w(x) AS (SELECT 3 UNION SELECT 4) SELECT x, (SELECT max(x) FROM w WHERE x <= t.a) FROM w UNION SELECT 9, 9);
+SELECT a, b FROM t ORDER BY rowid;
+-- @ the rowid is added to a correlated subquery in an aggregate
+CREATE TABLE t(a); INSERT INTO t VALUES (10), (20); CREATE TABLE u(x); INSERT INTO u VALUES (1); CREATE VIEW v AS SELECT 1 FROM u GROUP BY x;
+SELECT sum((SELECT t.a FROM v) + rowid) AS total FROM t;
+SELECT max((SELECT max(t.a) OVER () FROM u)) FILTER (WHERE _rowid_ = 1) AS first FROM t;

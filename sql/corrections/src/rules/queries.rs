@@ -18,8 +18,8 @@ use crate::workarounds::evaluation::{grouped_branches, guard_terms, safe_plan};
 use crate::workarounds::expression_indexes::{aggregate, json, seek};
 use crate::workarounds::queries::{
     compound_in, compound_real_column, deferred_exists, outer_join_partial_index,
-    recursive_cte_types, reused_cte, right_join_subquery, shadowing_cte, subquery_affinity,
-    union_all_limit, update_derived_table,
+    recursive_cte_types, reused_cte, right_join_subquery, rowid_scope, shadowing_cte,
+    subquery_affinity, union_all_limit, update_derived_table,
 };
 use crate::workarounds::{changed_table, cte_scope, nested_outer_rowid, triggers};
 
@@ -275,6 +275,13 @@ pub(super) const ORDER: &[Rule<Rewrite<'static>>] = &[
         kind: Compatibility,
         applies: |it| it.own.fallible_call || it.features.has_queries,
         apply: |it| crate::compat::short_circuit::rewrite(it.stmt, it.scope),
+    },
+    // Again after the rules that move an expression into a subquery.
+    Rule {
+        name: "rowid_scope",
+        kind: Workaround,
+        applies: |it| it.own.rowid && it.features.has_queries,
+        apply: |it| rowid_scope::rewrite(it.stmt, it.scope),
     },
     // After the rules that nest queries.
     Rule {
